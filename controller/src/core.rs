@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rmq_controller_fsm::{
     Detector, State,
     detector::{Heartbeat, LastHeard},
@@ -91,17 +91,9 @@ impl Core {
         self.clock.now()
     }
 
-    fn lead(&self) -> MutexGuard<'_, Option<Lead>> {
-        self.lead.lock()
-    }
-
-    fn heard(&self) -> MutexGuard<'_, LastHeard> {
-        self.heard.lock()
-    }
-
     /// A heartbeat came, which counts when this controller comes to lead.
     pub(crate) fn note(&self, received: Moment, heartbeat: &Heartbeat) {
-        let mut heard = self.heard();
+        let mut heard = self.heard.lock();
         self.node.state(|state| {
             heard.note(received, state, heartbeat);
             self.releases.note(received, state, heartbeat);
@@ -110,13 +102,13 @@ impl Core {
 
     /// Begins or ends the lead as the node's leadership did; true if a new one began.
     pub(crate) fn follow_leadership(&self) -> bool {
-        let mut lead = self.lead();
+        let mut lead = self.lead.lock();
         let leadership = self.node.leadership();
         if lead.as_ref().map(|lead| lead.leadership) == leadership {
             return false;
         }
         let now = self.now();
-        let heard = self.heard();
+        let heard = self.heard.lock();
         *lead = leadership.map(|leadership| {
             let detector = self.node.state(|state| {
                 Detector::lead(settings_of(state), now, leadership.term, state, &heard)
@@ -139,7 +131,7 @@ impl Core {
         &self,
         act: impl FnOnce(&mut Detector, &State) -> T,
     ) -> Result<(Leadership, T), Refusal> {
-        let mut lead = self.lead();
+        let mut lead = self.lead.lock();
         let leadership = self.node.leadership();
         match lead.as_mut() {
             Some(lead) if Some(lead.leadership) == leadership => {
@@ -156,7 +148,7 @@ impl Core {
         leadership: Leadership,
         act: impl FnOnce(&mut Detector, &State) -> T,
     ) -> Result<T, Refusal> {
-        let mut lead = self.lead();
+        let mut lead = self.lead.lock();
         match lead.as_mut() {
             Some(lead) if lead.leadership == leadership => {
                 Ok(self.node.state(|state| act(&mut lead.detector, state)))

@@ -235,12 +235,6 @@ impl BrokerGroup {
         }
     }
 
-    /// Its cluster.
-    #[must_use]
-    pub fn cluster(&self) -> &ClusterName {
-        &self.cluster
-    }
-
     /// Every registered broker.
     #[must_use]
     pub fn replicas(&self) -> &BTreeMap<BrokerId, Replica> {

@@ -6,7 +6,7 @@
 use std::{fmt::Debug, ops::RangeBounds, sync::Arc};
 
 use openraft::{
-    LogState, OptionalSend, RaftLogReader, StorageIOError,
+    AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError,
     storage::{LogFlushed, RaftLogStorage},
 };
 
@@ -31,13 +31,13 @@ impl Log {
 pub(crate) async fn on_disk<T: Send + 'static>(
     disk: &Arc<Disk>,
     task: impl FnOnce(&Disk) -> Result<T, DiskError> + Send + 'static,
-    error: impl FnOnce(&(dyn std::error::Error + 'static)) -> StorageIOError<NodeId>,
+    error: impl FnOnce(AnyError) -> StorageIOError<NodeId>,
 ) -> Result<T, StorageError> {
     let disk = Arc::clone(disk);
     match tokio::task::spawn_blocking(move || task(&disk)).await {
         Ok(Ok(value)) => Ok(value),
-        Ok(Err(failed)) => Err(error(&failed).into()),
-        Err(gone) => Err(error(&gone).into()),
+        Ok(Err(failed)) => Err(error(AnyError::error(failed)).into()),
+        Err(gone) => Err(error(AnyError::error(gone)).into()),
     }
 }
 
@@ -50,10 +50,6 @@ pub(crate) fn last_log_id(disk: &Disk) -> Result<Option<LogId>, DiskError> {
     }
 }
 
-fn any(error: &(dyn std::error::Error + 'static)) -> openraft::AnyError {
-    openraft::AnyError::error(error.to_string())
-}
-
 impl RaftLogReader<Types> for Log {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
@@ -61,7 +57,7 @@ impl RaftLogReader<Types> for Log {
     ) -> Result<Vec<Entry>, StorageError> {
         let bounds = (range.start_bound().cloned(), range.end_bound().cloned());
         let read = move |disk: &Disk| disk.entries(bounds, false);
-        on_disk(&self.disk, read, |e| StorageIOError::read_logs(any(e))).await
+        on_disk(&self.disk, read, StorageIOError::read_logs).await
     }
 
     async fn limited_get_log_entries(
@@ -70,7 +66,7 @@ impl RaftLogReader<Types> for Log {
         end: u64,
     ) -> Result<Vec<Entry>, StorageError> {
         let read = move |disk: &Disk| disk.entries(start..end, true);
-        on_disk(&self.disk, read, |e| StorageIOError::read_logs(any(e))).await
+        on_disk(&self.disk, read, StorageIOError::read_logs).await
     }
 }
 
@@ -84,7 +80,7 @@ impl RaftLogStorage<Types> for Log {
                 last_log_id: last_log_id(disk)?,
             })
         };
-        on_disk(&self.disk, read, |e| StorageIOError::read_logs(any(e))).await
+        on_disk(&self.disk, read, StorageIOError::read_logs).await
     }
 
     async fn get_log_reader(&mut self) -> Self::LogReader {
@@ -94,12 +90,12 @@ impl RaftLogStorage<Types> for Log {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
         let vote = *vote;
         let write = move |disk: &Disk| disk.put(VOTE, &vote);
-        on_disk(&self.disk, write, |e| StorageIOError::write_vote(any(e))).await
+        on_disk(&self.disk, write, StorageIOError::write_vote).await
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         let read = |disk: &Disk| disk.get(VOTE);
-        on_disk(&self.disk, read, |e| StorageIOError::read_vote(any(e))).await
+        on_disk(&self.disk, read, StorageIOError::read_vote).await
     }
 
     async fn append<I>(
@@ -116,7 +112,7 @@ impl RaftLogStorage<Types> for Log {
             .map(|entry| Ok((entry.log_id.index, encode("an entry", &entry)?)))
             .collect();
         let write = move |disk: &Disk| disk.append(&encoded?);
-        let written = on_disk(&self.disk, write, |e| StorageIOError::write_logs(any(e))).await;
+        let written = on_disk(&self.disk, write, StorageIOError::write_logs).await;
         if let Err(error) = written {
             callback.log_io_completed(Err(std::io::Error::other(error.to_string())));
             return Err(error);
@@ -127,7 +123,7 @@ impl RaftLogStorage<Types> for Log {
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
         let write = move |disk: &Disk| disk.remove(log_id.index.., None);
-        on_disk(&self.disk, write, |e| StorageIOError::write_logs(any(e))).await
+        on_disk(&self.disk, write, StorageIOError::write_logs).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
@@ -135,6 +131,6 @@ impl RaftLogStorage<Types> for Log {
             let purged = encode(PURGED, &log_id)?;
             disk.remove(..=log_id.index, Some((PURGED, purged)))
         };
-        on_disk(&self.disk, write, |e| StorageIOError::write_logs(any(e))).await
+        on_disk(&self.disk, write, StorageIOError::write_logs).await
     }
 }

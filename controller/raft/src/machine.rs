@@ -151,7 +151,7 @@ impl RaftStateMachine<Types> for Machine {
             Ok(meta.zip(disk.bytes(SNAPSHOT)?))
         };
         let found = on_disk(&self.disk, read, |error| {
-            StorageIOError::read_snapshot(None, openraft::AnyError::error(error.to_string()))
+            StorageIOError::read_snapshot(None, error)
         });
         let found = found.await?;
         Ok(found.map(|(meta, bytes)| openraft::Snapshot {
@@ -169,7 +169,7 @@ async fn store(disk: &Arc<Disk>, meta: SnapshotMeta, bytes: Vec<u8>) -> Result<(
         disk.put_all(&[(SNAPSHOT_META, meta), (SNAPSHOT, bytes)])
     };
     on_disk(disk, write, |error| {
-        StorageIOError::write_snapshot(signature, openraft::AnyError::error(error.to_string()))
+        StorageIOError::write_snapshot(signature, error)
     })
     .await
 }

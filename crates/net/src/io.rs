@@ -80,12 +80,6 @@ impl IoThreads {
         Ok(threads)
     }
 
-    /// Number of threads.
-    #[must_use]
-    pub fn count(&self) -> usize {
-        self.seats.len()
-    }
-
     /// The runtime of each thread, for work that must take turns with its connections.
     #[must_use]
     pub fn handles(&self) -> Vec<Handle> {

@@ -315,7 +315,7 @@ impl Gateway {
         let addr = self.cluster.master(topic, &handle.broker_name).await?;
         let header = AckMessage {
             consumer_group: group.into(),
-            topic: handle::stored_topic(handle, topic, group).into(),
+            topic: handle.stored_topic(topic, group).into(),
             queue_id: handle.queue_id,
             extra_info: text.into(),
             offset: handle.queue_offset.unwrap_or_default(),
@@ -351,7 +351,7 @@ impl Gateway {
         let addr = self.cluster.master(topic, &handle.broker_name).await?;
         let header = ChangeInvisibleTime {
             consumer_group: group.into(),
-            topic: handle::stored_topic(&handle, topic, group).into(),
+            topic: handle.stored_topic(topic, group).into(),
             queue_id: handle.queue_id,
             extra_info: text.into(),
             offset: handle.queue_offset.unwrap_or_default(),
@@ -393,7 +393,7 @@ impl Gateway {
             // At once to the dead letters.
             delay_level: -1,
             origin_msg_id: Some(message_id.into()),
-            origin_topic: Some(handle::stored_topic(&handle, topic, group).into()),
+            origin_topic: Some(handle.stored_topic(topic, group).into()),
             unit_mode: false,
             max_reconsume_times: Some(0),
         };

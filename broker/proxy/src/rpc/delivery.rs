@@ -144,12 +144,6 @@ pub(crate) fn counted(gateway: &Arc<Gateway>, bytes: Bytes) -> Bytes {
     Bytes::from_owner(Counted { bytes, gateway })
 }
 
-enum Stage {
-    Head,
-    Messages,
-    End,
-}
-
 /// The stream of one receive.
 pub(crate) struct Delivery {
     gateway: Arc<Gateway>,
@@ -157,7 +151,7 @@ pub(crate) struct Delivery {
     open: Option<(u64, Arc<Shared>)>,
     /// Messages still to be given.
     due: usize,
-    stage: Stage,
+    is_over: bool,
     began: Timestamp,
     _seat: Option<OwnedSemaphorePermit>,
 }
@@ -170,7 +164,7 @@ impl Delivery {
             head: Some(status),
             open: None,
             due: 0,
-            stage: Stage::Head,
+            is_over: false,
             began: gateway.now(),
             _seat: None,
         }
@@ -191,7 +185,7 @@ impl Delivery {
             head: Some(status),
             open: Some(gateway.deliveries.begin(owner, parcels, now)),
             due,
-            stage: Stage::Head,
+            is_over: false,
             began: gateway.now(),
             _seat: Some(seat),
         }
@@ -225,30 +219,21 @@ impl Stream for Delivery {
 
     fn poll_next(mut self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = &mut *self;
-        let content = match this.stage {
-            Stage::Head => {
-                let only = this.open.is_none();
-                this.stage = if only { Stage::End } else { Stage::Messages };
-                this.head.take().map(Content::Status)
-            }
-            Stage::Messages => match this.next_message() {
-                Some(Ok(message)) => Some(Content::Message(message)),
-                Some(Err(status)) => {
-                    this.stage = Stage::End;
-                    return Poll::Ready(Some(Err(status)));
-                }
-                None => {
-                    this.stage = Stage::End;
-                    Some(Content::DeliveryTimestamp(timestamp(this.began.millis())))
-                }
-            },
-            Stage::End => None,
+        let content = if let Some(status) = this.head.take() {
+            this.is_over = this.open.is_none();
+            Ok(Content::Status(status))
+        } else if this.is_over {
+            return Poll::Ready(None);
+        } else if let Some(message) = this.next_message() {
+            this.is_over = message.is_err();
+            message.map(Content::Message)
+        } else {
+            this.is_over = true;
+            Ok(Content::DeliveryTimestamp(timestamp(this.began.millis())))
         };
-        Poll::Ready(content.map(|content| {
-            Ok(ReceiveMessageResponse {
-                content: Some(content),
-            })
-        }))
+        Poll::Ready(Some(content.map(|content| ReceiveMessageResponse {
+            content: Some(content),
+        })))
     }
 }
 

@@ -57,7 +57,7 @@ pub(crate) struct Gateway {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) access: Access,
     pub(crate) options: Options,
-    pub(crate) clock: SharedClock,
+    pub(crate) clock: Arc<dyn Clocks>,
     pub(crate) sessions: Sessions,
     pub(crate) subscribers: Subscribers,
     pub(crate) deliveries: Deliveries,
@@ -89,11 +89,7 @@ pub(crate) struct Gateway {
     waiting: AtomicUsize,
 }
 
-/// The clock, which is nothing to print.
-#[derive(Clone)]
-pub(crate) struct SharedClock(pub(crate) Arc<dyn Clocks>);
-
-impl std::fmt::Debug for SharedClock {
+impl std::fmt::Debug for dyn Clocks {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Clock")
     }
@@ -106,7 +102,7 @@ impl Gateway {
         Self {
             access: Access::new(&cluster, &options),
             cluster,
-            clock: SharedClock(clock),
+            clock,
             sessions: Sessions::new(limits.clients_max),
             subscribers: Subscribers::new(limits.clients_max),
             deliveries: Deliveries::new(limits.delivery_bytes_max),
@@ -137,17 +133,17 @@ impl Gateway {
     }
 
     pub(crate) fn now(&self) -> Timestamp {
-        self.clock.0.now()
+        self.clock.now()
     }
 
     pub(crate) fn steady(&self) -> Moment {
-        self.clock.0.steady()
+        self.clock.steady()
     }
 
     /// Refuses a request that may have waited through a pause for longer than its client's `timeout`. The client may
     /// have repeated it through another proxy and gone on, so it would land behind that client's later requests.
     pub(crate) fn check_in_time(&self, timeout: Duration) -> Result<(), Refusal> {
-        if self.clock.0.unread_for() > timeout {
+        if self.clock.unread_for() > timeout {
             let text = "the proxy was paused for longer than clients wait; try again";
             return Err(Refusal::new(Code::TooManyRequests, text));
         }

@@ -264,12 +264,9 @@ impl Sessions {
             };
             now.since(session.seen) > patience
         };
-        let gone: Vec<String> = table
-            .iter()
-            .filter(|(_, session)| is_gone(session))
-            .map(|(client, _)| client.clone())
-            .collect();
-        for session in gone.iter().filter_map(|client| table.remove(client)) {
+        let mut gone = Vec::new();
+        for (client, session) in table.extract_if(|_, session| is_gone(session)) {
+            gone.push(client);
             for channel in session.channels {
                 channel.end.notify_one();
             }

@@ -16,6 +16,7 @@ use crate::proto::v2::{
     ClientType, Code, HeartbeatRequest, HeartbeatResponse, NotifyClientTerminationRequest,
     NotifyClientTerminationResponse, ReconnectEndpointsCommand, Settings, TelemetryCommand,
 };
+use crate::rpc::members::telling;
 use crate::rpc::sessions::Channel;
 use crate::rpc::{Context, Gateway, no_seat};
 use crate::rules::permission::{Permission, Protected as _};
@@ -143,10 +144,8 @@ impl Telemetry {
             nonce: self.channel.id.to_string(),
         };
         // A client that does not read finds out by itself.
-        let _ = self.channel.sender.try_send(Ok(TelemetryCommand {
-            status: Some(refusal::ok()),
-            command: Some(Command::ReconnectEndpointsCommand(command)),
-        }));
+        let told = telling(Command::ReconnectEndpointsCommand(command));
+        let _ = self.channel.sender.try_send(Ok(told));
     }
 
     async fn take(
@@ -156,10 +155,7 @@ impl Telemetry {
         match command.command {
             Some(Command::Settings(told)) => {
                 let merged = self.settings(told).await?;
-                Ok(Some(TelemetryCommand {
-                    status: Some(refusal::ok()),
-                    command: Some(Command::Settings(merged)),
-                }))
+                Ok(Some(telling(Command::Settings(merged))))
             }
             _ if !self.told => Err(Refusal::new(
                 Code::BadRequest,

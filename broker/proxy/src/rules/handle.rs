@@ -41,12 +41,7 @@ pub(crate) fn in_lite_topic(mut text: String, lite_topic: Option<&str>) -> Strin
 
 /// Whether the handle's message is delivered again at `now`.
 pub(crate) fn has_expired(handle: &ReceiptHandle<'_>, now: Timestamp) -> bool {
-    Timestamp::from_millis(handle.pop_time).plus_millis(handle.invisible_time) <= now
-}
-
-/// The stored topic of a handle's message.
-pub(crate) fn stored_topic(handle: &ReceiptHandle<'_>, topic: &str, group: &str) -> String {
-    handle.topic.stored_topic(topic, group)
+    handle.visible_at() <= now.millis()
 }
 
 /// What a pop's answer says of each message: its handle and how often it came before.

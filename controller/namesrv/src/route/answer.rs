@@ -30,34 +30,14 @@ pub(super) struct Cached {
     body: Bytes,
 }
 
-/// The kept answers of one topic.
-#[derive(Debug, Default)]
-pub(super) struct Answers {
-    standard: Option<Cached>,
-    legacy: Option<Cached>,
-}
-
-impl Answers {
-    fn of(&self, flavour: Flavour) -> Option<&Cached> {
-        match flavour {
-            Flavour::Standard => self.standard.as_ref(),
-            Flavour::Legacy => self.legacy.as_ref(),
-        }
-    }
-
-    fn of_mut(&mut self, flavour: Flavour) -> &mut Option<Cached> {
-        match flavour {
-            Flavour::Standard => &mut self.standard,
-            Flavour::Legacy => &mut self.legacy,
-        }
-    }
-}
+/// The kept answers of one topic, by [`Flavour`].
+pub(super) type Answers = [Option<Cached>; 2];
 
 impl RouteTable {
     /// The kept answer for a topic, if there is one that holds.
     #[must_use]
     pub fn prepared(&self, topic: &str, flavour: Flavour) -> Option<&[u8]> {
-        let cached = self.topics.get(topic)?.answers.as_ref()?.of(flavour)?;
+        let cached = self.topics.get(topic)?.answers.as_ref()?[flavour as usize].as_ref()?;
         (cached.epoch == self.epoch).then_some(&cached.body[..])
     }
 
@@ -73,7 +53,7 @@ impl RouteTable {
             .get(topic)?
             .answers
             .as_ref()
-            .and_then(|kept| kept.of(flavour));
+            .and_then(|kept| kept[flavour as usize].as_ref());
         if let Some(cached) = kept.filter(|cached| cached.epoch == self.epoch) {
             return Some(cached.body.clone());
         }
@@ -83,7 +63,7 @@ impl RouteTable {
             Flavour::Legacy => route.to_json_legacy(),
         });
         let answers = self.topics.get_mut(topic)?.answers.get_or_insert_default();
-        *answers.of_mut(flavour) = Some(Cached {
+        answers[flavour as usize] = Some(Cached {
             epoch: self.epoch,
             body: body.clone(),
         });

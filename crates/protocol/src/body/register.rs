@@ -31,7 +31,7 @@ use crate::json::{self, JsonError};
 /// Version ordinal of V5_0_0, from which the compressed form has a static-topic part.
 const VERSION_5_0_0: i32 = 413;
 /// Most topics of one registration.
-const TOPICS_MAX: u32 = 262_144;
+const TOPICS_MAX: usize = 262_144;
 /// Longest piece of the compressed form that names one topic.
 const TOPIC_TEXT_MAX: usize = 64 * 1024;
 /// Longest other piece.
@@ -133,7 +133,7 @@ impl<'a> Parts<'a> {
         let wrapper = &mut body.topic_config_serialize_wrapper;
         let version = self.part("length of data version", PART_MAX)?;
         wrapper.data_version = json::from_slice(&version)?;
-        for _ in 0..self.count("number of topics")? {
+        for _ in 0..self.count("number of topics", TOPICS_MAX)? {
             let text = self.part("length of topic", TOPIC_TEXT_MAX)?;
             let topic = topic_from_text(&text)?;
             wrapper
@@ -145,7 +145,7 @@ impl<'a> Parts<'a> {
             body.filter_server_list = json::from_slice(&servers)?;
         }
         if broker_version >= VERSION_5_0_0 {
-            for _ in 0..self.count("number of static topics")? {
+            for _ in 0..self.count("number of static topics", TOPICS_MAX)? {
                 let text = self.part("length of static topic", PART_MAX)?;
                 let info: TopicQueueMappingInfo = json::from_slice(&text)?;
                 let topic = info.topic.clone().unwrap_or_default();
@@ -155,30 +155,20 @@ impl<'a> Parts<'a> {
         Ok(body)
     }
 
-    fn int(&mut self) -> Result<i32, RegisterBodyError> {
+    fn count(&mut self, what: &'static str, max: usize) -> Result<usize, RegisterBodyError> {
         let mut bytes = [0; 4];
-        self.fill(&mut bytes)?;
-        Ok(i32::from_be_bytes(bytes))
-    }
-
-    fn count(&mut self, what: &'static str) -> Result<u32, RegisterBodyError> {
-        let value = self.int()?;
-        u32::try_from(value)
-            .ok()
-            .filter(|&count| count <= TOPICS_MAX)
-            .ok_or(RegisterBodyError::Range {
-                what,
-                value,
-                max: TOPICS_MAX as usize,
-            })
+        let read = self.stream.read_exact(&mut bytes);
+        read.map_err(|fault| match fault.kind() {
+            ErrorKind::UnexpectedEof => self.early_end(),
+            _ => RegisterBodyError::Inflate(fault),
+        })?;
+        let value = i32::from_be_bytes(bytes);
+        let count = usize::try_from(value).ok().filter(|&count| count <= max);
+        count.ok_or(RegisterBodyError::Range { what, value, max })
     }
 
     fn part(&mut self, what: &'static str, max: usize) -> Result<Vec<u8>, RegisterBodyError> {
-        let value = self.int()?;
-        let len = usize::try_from(value)
-            .ok()
-            .filter(|&len| len <= max)
-            .ok_or(RegisterBodyError::Range { what, value, max })?;
+        let len = self.count(what, max)?;
         let mut bytes = Vec::new();
         let read = (&mut self.stream).take(len as u64).read_to_end(&mut bytes);
         let read = read.map_err(RegisterBodyError::Inflate)?;
@@ -186,15 +176,6 @@ impl<'a> Parts<'a> {
             return Err(self.early_end());
         }
         Ok(bytes)
-    }
-
-    fn fill(&mut self, bytes: &mut [u8]) -> Result<(), RegisterBodyError> {
-        self.stream
-            .read_exact(bytes)
-            .map_err(|fault| match fault.kind() {
-                ErrorKind::UnexpectedEof => self.early_end(),
-                _ => RegisterBodyError::Inflate(fault),
-            })
     }
 
     fn early_end(&self) -> RegisterBodyError {

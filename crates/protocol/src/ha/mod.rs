@@ -82,18 +82,15 @@ pub enum HaError {
 }
 
 pub(crate) fn i16_at(buf: &[u8], at: usize) -> Option<i16> {
-    let bytes = buf.get(at..at.checked_add(2)?)?;
-    bytes.try_into().ok().map(i16::from_be_bytes)
+    Some(i16::from_be_bytes(*buf.get(at..)?.first_chunk()?))
 }
 
 pub(crate) fn i32_at(buf: &[u8], at: usize) -> Option<i32> {
-    let bytes = buf.get(at..at.checked_add(4)?)?;
-    bytes.try_into().ok().map(i32::from_be_bytes)
+    Some(i32::from_be_bytes(*buf.get(at..)?.first_chunk()?))
 }
 
 pub(crate) fn i64_at(buf: &[u8], at: usize) -> Option<i64> {
-    let bytes = buf.get(at..at.checked_add(8)?)?;
-    bytes.try_into().ok().map(i64::from_be_bytes)
+    Some(i64::from_be_bytes(*buf.get(at..)?.first_chunk()?))
 }
 
 /// A number that may not be below `least`.

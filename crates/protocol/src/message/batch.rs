@@ -126,11 +126,7 @@ impl<'a> Items<'a> {
 }
 
 fn number(bytes: &[u8], at: usize) -> Option<i32> {
-    bytes
-        .get(at..at + 4)?
-        .try_into()
-        .ok()
-        .map(i32::from_be_bytes)
+    Some(i32::from_be_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
 impl<'a> Iterator for Items<'a> {

@@ -6,12 +6,10 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HexError {
     /// The text has a length no id of this kind has.
-    #[error("the id has {length} characters; expected {expected}")]
+    #[error("the id has {length} characters; expected 32 or 56")]
     Length {
         /// Length found.
         length: usize,
-        /// Lengths that exist.
-        expected: &'static str,
     },
     /// A character outside 0-9, a-f, A-F.
     #[error("character {at} is not a hexadecimal digit")]
@@ -62,25 +60,4 @@ pub(super) fn write(bytes: &[u8], out: &mut String) {
 /// Appends what [`fill`] gave.
 pub(super) fn push(digits: &[u8], out: &mut String) {
     out.push_str(std::str::from_utf8(digits).unwrap_or_default());
-}
-
-/// Reads `text` into `out`; both must have fitting lengths.
-pub(super) fn read<'a>(text: &str, out: &'a mut [u8]) -> Result<&'a [u8], HexError> {
-    let digit = |at: usize, byte: u8| match byte {
-        b'0'..=b'9' => Ok(byte - b'0'),
-        b'a'..=b'f' => Ok(byte - b'a' + 10),
-        b'A'..=b'F' => Ok(byte - b'A' + 10),
-        _ => Err(HexError::Digit { at }),
-    };
-    let mut count = 0;
-    for (index, (pair, slot)) in text
-        .as_bytes()
-        .chunks_exact(2)
-        .zip(out.iter_mut())
-        .enumerate()
-    {
-        *slot = (digit(index * 2, pair[0])? << 4) | digit(index * 2 + 1, pair[1])?;
-        count = index + 1;
-    }
-    Ok(&out[..count])
 }

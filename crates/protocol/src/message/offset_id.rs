@@ -52,30 +52,20 @@ impl OffsetId {
     /// Reads 32 or 56 characters of either case.
     pub fn parse(text: &str) -> Result<Self, HexError> {
         if text.len() != 32 && text.len() != 56 {
-            return Err(HexError::Length {
-                length: text.len(),
-                expected: "32 or 56",
-            });
+            return Err(HexError::Length { length: text.len() });
         }
-        let mut buffer = [0u8; 28];
-        let bytes = hex::read(text, &mut buffer)?;
-        let (host, tail) = bytes.split_at(bytes.len() - 12);
-        let ip = if let Ok(v4) = <[u8; 4]>::try_from(host) {
-            IpAddr::from(v4)
-        } else {
-            let v6 = <[u8; 16]>::try_from(host).map_err(|_| HexError::Range { field: "ip" })?;
-            IpAddr::from(v6)
+        if let Some(at) = text.bytes().position(|byte| !byte.is_ascii_hexdigit()) {
+            return Err(HexError::Digit { at });
+        }
+        let range = |field| move |_| HexError::Range { field };
+        let (ip, rest) = text.split_at(text.len() - 24);
+        let bits = u128::from_str_radix(ip, 16).map_err(range("ip"))?;
+        let ip = match ip.len() {
+            8 => IpAddr::V4((bits as u32).into()),
+            _ => IpAddr::V6(bits.into()),
         };
-        let mut port = [0u8; 4];
-        let mut offset = [0u8; 8];
-        port.copy_from_slice(&tail[..4]);
-        offset.copy_from_slice(&tail[4..]);
-        let port = u16::try_from(i32::from_be_bytes(port))
-            .map_err(|_| HexError::Range { field: "port" })?;
-        let offset = i64::from_be_bytes(offset);
-        if offset < 0 {
-            return Err(HexError::Range { field: "offset" });
-        }
+        let port = u16::from_str_radix(&rest[..8], 16).map_err(range("port"))?;
+        let offset = i64::from_str_radix(&rest[8..], 16).map_err(range("offset"))?;
         Ok(Self {
             host: SocketAddr::new(ip, port),
             offset,

@@ -168,15 +168,6 @@ impl<'a> ReceiptHandle<'a> {
     pub fn stored_topic(&self, topic: &str, group: &str) -> String {
         self.topic.stored_topic(topic, group)
     }
-
-    /// The same handle, holding its own text.
-    #[must_use]
-    pub fn into_owned(self) -> ReceiptHandle<'static> {
-        ReceiptHandle {
-            broker_name: Cow::Owned(self.broker_name.into_owned()),
-            ..self
-        }
-    }
 }
 
 impl fmt::Display for ReceiptHandle<'_> {

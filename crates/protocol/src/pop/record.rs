@@ -295,16 +295,6 @@ impl ReviveRecord {
         }
     }
 
-    /// The message's tag.
-    #[must_use]
-    pub const fn tag(&self) -> &'static str {
-        match self {
-            Self::Checkpoint(_) => CHECKPOINT_TAG,
-            Self::Ack(_) => ACK_TAG,
-            Self::BatchAck(_) => BATCH_ACK_TAG,
-        }
-    }
-
     /// The message's body.
     #[must_use]
     pub fn to_json(&self) -> Vec<u8> {

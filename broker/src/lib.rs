@@ -24,6 +24,7 @@ mod metadata;
 mod metrics;
 mod migrate;
 mod new_queues;
+mod order;
 mod pop;
 mod pull;
 mod quota;

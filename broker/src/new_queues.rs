@@ -38,7 +38,7 @@ const RETRY_PER_TOPIC: Duration = Duration::from_millis(10);
 const RESPONSE_MAX: Duration = Duration::from_secs(2);
 
 /// The other broker groups by name, each with its master if it has one.
-type Masters = BTreeMap<String, Option<String>>;
+pub(crate) type Masters = BTreeMap<String, Option<String>>;
 
 pub(crate) struct NewQueues {
     shared: Arc<Shared>,
@@ -117,7 +117,7 @@ impl NewQueues {
     }
 
     /// `None` if no NameServer responds.
-    async fn masters(&self) -> Option<Masters> {
+    pub(crate) async fn masters(&self) -> Option<Masters> {
         let servers = parse_addresses(&self.shared.settings.get().namesrv_addr).unwrap_or_default();
         let lists = join_all(servers.iter().map(|server| self.masters_at(server))).await;
         let is_known = servers.is_empty() || lists.iter().any(Option::is_some);
@@ -149,7 +149,7 @@ impl NewQueues {
         Some(masters)
     }
 
-    async fn call(&self, address: &str, request: Command) -> Option<Command> {
+    pub(crate) async fn call(&self, address: &str, request: Command) -> Option<Command> {
         self.shared
             .peers
             .call(address, request, RESPONSE_MAX)

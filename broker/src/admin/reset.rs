@@ -69,6 +69,7 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     if targets.is_empty() {
         return Err(Failure::system("No queues to reset."));
     }
+    features.orders.before_reset(topic, group)?;
     let mut body = ResetOffsetBody::default();
     for (queue_id, offset) in targets {
         move_to(features, (topic, group, queue_id), offset);
@@ -161,6 +162,7 @@ pub(crate) fn clone_offsets(features: &Arc<Features>, call: &Call<'_>) -> Answer
         if header.offline || !is_left_behind(&features.shared, from, topic) {
             let config = features.shared.tables.topic(topic)?;
             features.shared.admit_offset(call, &config, to, 0)?;
+            features.orders.before_reset(topic, to)?;
             clone_topic(features, topic, from, to);
         }
     }

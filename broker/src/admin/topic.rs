@@ -9,7 +9,7 @@ use rmq_auth::Actions;
 use rmq_protocol::{
     body::{DeleteTopicList, QuotaKind, TopicConfig, TopicConfigList, TopicFilterType},
     header::{CreateTopic, TopicHeader},
-    lite,
+    lite, order,
 };
 use rmq_types::{TopicName, light, pop::PopTopic, system};
 
@@ -19,7 +19,7 @@ use crate::{
     metadata::{check_attributes, check_settings},
     retention::change,
     shared::{
-        Answer, Call, Capability, Failure, Shared, Tables, ledger::Kept, namespace,
+        Answer, Call, Capability, Failure, Shared, Subsystem as _, Tables, ledger::Kept, namespace,
         retention::stated, success,
     },
 };
@@ -122,6 +122,7 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
             })?;
         }
     }
+    let keeps_order = topics.iter().any(|it| order::is_kept(&it.attributes));
     let names: Vec<_> = topics.iter().map(|it| it.topic_name.clone()).collect();
     shared.create_within_quota(call, (QuotaKind::Topic, &names), || {
         for topic in &topics {
@@ -129,6 +130,9 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
         }
         Ok(shared.put_topics(topics)?)
     })?;
+    if keeps_order {
+        features.orders.wake();
+    }
     if moves_starts {
         features.retentions.refresh();
     }
@@ -182,6 +186,7 @@ fn merged(shared: &Shared, asked: TopicConfig, attributes: &str) -> Result<Topic
     }
     let merged = TopicConfig {
         attributes,
+        kept_order: None,
         ..asked
     };
     if lite::is_parent(&merged.attributes)
@@ -189,6 +194,7 @@ fn merged(shared: &Shared, asked: TopicConfig, attributes: &str) -> Result<Topic
     {
         shared.role.require(Capability::LightQueues)?;
     }
+    crate::order::requests::check_settings(shared, &merged)?;
     Ok(merged)
 }
 

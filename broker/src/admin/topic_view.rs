@@ -29,6 +29,7 @@ pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let topic = shared.tables.topic(&header.topic)?;
     let body = TopicConfig {
         topic_name: namespace::shown(added, &topic.topic_name),
+        kept_order: None,
         ..TopicConfig::clone(&topic)
     };
     Ok(success().with_body(body.to_json()))

@@ -34,7 +34,7 @@ use crate::{
         cutover::CutOvers,
         follow::{self, Follower},
     },
-    new_queues::NewQueues,
+    order::Orders,
     pop::Pops,
     pull::Pulls,
     quota::Quotas,
@@ -189,6 +189,7 @@ fn assemble(
         },
         writes: Writes {
             parked: Parked::default(),
+            ordered: crate::shared::order::OrderedSends::default(),
             own_fields: OwnFields::new(&settings),
             unique_ids: UniqueIds::new(ip, pid, now.millis() as u32),
         },
@@ -246,6 +247,7 @@ fn open_features(
         source,
     })?;
     let lite = Arc::new(Lite::new(shared.clone()));
+    let orders = Orders::new(shared, &pops, &lite);
     let users = Arc::new(Users::new(shared.clone()));
     let deletions = Arc::new(Deletions::open(
         shared.clone(),
@@ -281,7 +283,8 @@ fn open_features(
         tables,
         vec![
             pulls.clone(),
-            Arc::new(NewQueues::new(shared.clone())),
+            orders.groups.clone(),
+            orders.clone(),
             transactions.clone(),
             retentions.clone(),
             follower.clone(),
@@ -301,6 +304,7 @@ fn open_features(
         pulls,
         pops,
         lite,
+        orders,
         delays,
         retentions,
         timers,

@@ -79,6 +79,7 @@ fn rebuild(features: &Features, base: &Base) -> Result<Vec<String>, StartError> 
     pop::save_inherited(&features.pops)?;
     let guessed = adopt_tables(shared, is_complete)?;
     features.kv_backup.mark_restored()?;
+    features.orders.mark_restored()?;
     features.timers.close_restored();
     shared.store.flush().map_err(failed("flush the log"))?;
     for subsystem in &features.registry.subsystems {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rmq_protocol::{
     body::TopicConfig,
-    lite,
+    lite, order,
     retention::{self, Retention},
 };
 use rmq_types::limits;
@@ -90,7 +90,7 @@ struct Rule {
     expected: &'static str,
 }
 
-const RULES: [Rule; 6] = [
+const RULES: [Rule; 7] = [
     Rule {
         key: "queue.type",
         expected: "SimpleCQ",
@@ -132,6 +132,12 @@ const RULES: [Rule; 6] = [
         expected: retention::EXPECTED,
         changeable: true,
         allowed: Retention::is_attribute,
+    },
+    Rule {
+        key: order::ATTRIBUTE,
+        expected: "true; remove the attribute to turn it off",
+        changeable: true,
+        allowed: |v| v == "true",
     },
     Rule {
         key: lite::EXPIRATION,

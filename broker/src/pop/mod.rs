@@ -263,6 +263,11 @@ pub(crate) fn topic_deleted(pops: &Pops, topic: &str) {
         step::void(pops, &cell);
     }
     pops.counters.forget(topic);
+    answer_waiting(pops, topic);
+}
+
+/// Completes the long polls of a topic.
+pub(crate) fn answer_waiting(pops: &Pops, topic: &str) {
     for held in pops.waits.take_topic(topic) {
         handler::answer_now(pops, held);
     }

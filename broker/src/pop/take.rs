@@ -22,7 +22,7 @@ use super::{Cell, Pops, archived, figures::note_taken, priority, step, wake_cell
 use crate::{
     metadata::PERM_READ,
     pull,
-    shared::{Filter, Queues, Shared, ledger::Charge, limits::Reading},
+    shared::{Filter, Queues, Shared, ledger::Charge, limits::Reading, order::cut},
 };
 
 /// Reads of one queue in one pop: more only when a filter leaves everything out.
@@ -312,6 +312,12 @@ fn waits_for_old_batch(shared: &Shared, cell: &Cell) -> bool {
     })
 }
 
+/// Where the group must stop until it has finished the messages from before a change of the topic's queues.
+fn barrier(pops: &Pops, wish: &Wish, source: Source) -> Option<i64> {
+    let limit = (pops.shared).order_limit(&wish.topic, &wish.group.group_name, source.queue);
+    limit.filter(|_| !source.topic.is_retry())
+}
+
 /// `false`: what comes next is on the disk only, and this pop does not wait.
 fn take_from(
     pops: &Pops,
@@ -359,7 +365,10 @@ fn take_from(
         } else {
             &wish.filter
         };
-        let outcome = read(&pops.shared, cell, &order, (filter, taken.bytes, waits));
+        let mut outcome = read(&pops.shared, cell, &order, (filter, taken.bytes, waits));
+        if let Some(limit) = barrier(pops, wish, source) {
+            cut(&mut outcome, order.from.get() as i64, limit);
+        }
         if outcome.status == ReadStatus::Elsewhere {
             step(pops, cell, |queue, _, _| queue.abandon(order.ticket));
             archived::wake_when_fetched(pops, cell, outcome.next);
@@ -546,6 +555,7 @@ pub(crate) fn is_ready(pops: &Pops, wish: &Wish) -> bool {
         let ready = state.queue.is_ready(now, &bounds, wish.order_ask());
         let next = ready.then(|| state.queue.peek_from(&bounds).get() as i64);
         drop(state);
+        let next = next.filter(|next| barrier(pops, wish, source).is_none_or(|it| *next < it));
         next.is_some_and(|next| !pops.shared.waits_for_repair(topic, cell.place.queue, next))
     })
 }

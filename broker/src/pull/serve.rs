@@ -24,7 +24,7 @@ use crate::{
     metrics::{Stat, Stats},
     shared::{
         Call, Failure, Filter, Shared, commit::answered, ledger::Charge, light, limits::Reading,
-        namespace, session::Found, write_failure,
+        namespace, order, session::Found, write_failure,
     },
 };
 
@@ -34,7 +34,7 @@ pub(crate) const ANSWER_BYTES_MAX: usize = rmq_types::limits::FRAME_BYTES_MAX - 
 /// Longest wait of a pull; clients ask for 15 to 30 seconds.
 const SUSPEND_MILLIS_MAX: i64 = 300_000;
 
-/// Wait of a pull for what only a master may have, while there is none.
+/// Wait of a pull for what only a master may have, while there is none, or for what lies behind a barrier.
 const MASTERLESS_MILLIS_MAX: i64 = 1000;
 
 struct Admitted<'a> {
@@ -128,7 +128,7 @@ fn answer(
     let outcome = read(
         shared,
         settings,
-        header,
+        (header, &admitted.topic),
         &admitted.filter,
         Patience::InMemory,
     );
@@ -208,7 +208,13 @@ fn fetch(
 /// Reads a pull's messages from the disk and responds, then reads ahead for the next pull.
 fn answer_cold(shared: &Shared, held: &HeldPull, topic: &TopicConfig) {
     let (header, settings) = (&held.header, shared.settings.get());
-    let mut outcome = read(shared, &settings, header, &held.filter, Patience::Waits);
+    let mut outcome = read(
+        shared,
+        &settings,
+        (header, topic),
+        &held.filter,
+        Patience::Waits,
+    );
     if outcome.status == ReadStatus::Damaged {
         // The client asks again at once, and then learns why it must wait.
         outcome.status = ReadStatus::NotInMemory;
@@ -416,7 +422,7 @@ fn commit(shared: &Shared, header: &PullMessage<'_>) {
 fn read(
     shared: &Shared,
     settings: &Settings,
-    header: &PullMessage<'_>,
+    (header, topic): (&PullMessage<'_>, &TopicConfig),
     filter: &Filter,
     patience: Patience,
 ) -> ReadOutcome {
@@ -439,6 +445,9 @@ fn read(
     let wanted = |code| filter.may_match(code);
     let mut outcome = shared.read_filtered(&request(settings, header, &wanted), filter, patience);
     stay_in_place(shared, header, &mut outcome);
+    if let Some(limit) = shared.order_limit(topic, &header.consumer_group, queue) {
+        order::cut(&mut outcome, header.queue_offset, limit);
+    }
     outcome
 }
 
@@ -581,7 +590,9 @@ fn hold(
 ) -> bool {
     let header = &admitted.header;
     let longest = longest_wait(settings, header.suspend_timeout_millis);
-    let (offset, longest) = if masterless {
+    let queue = header.queue_id as u32;
+    let limit = (pulls.shared).order_limit(&admitted.topic, &header.consumer_group, queue);
+    let (offset, longest) = if masterless || limit.is_some_and(|it| header.queue_offset >= it) {
         // No message that comes here is the one it waits for.
         (i64::MAX, longest.min(MASTERLESS_MILLIS_MAX))
     } else {
@@ -593,7 +604,6 @@ fn hold(
         connection: call.conn.id().0,
         what: held(call, admitted),
     };
-    let queue = header.queue_id as u32;
     pulls.hold(&header.topic, queue, waiter)
 }
 
@@ -656,7 +666,13 @@ pub(crate) fn answer_again(shared: &Shared, held: &HeldPull) -> (i32, Result<(),
         }
     };
     let settings = shared.settings.get();
-    let mut outcome = read(shared, &settings, header, &held.filter, Patience::InMemory);
+    let mut outcome = read(
+        shared,
+        &settings,
+        (header, &topic),
+        &held.filter,
+        Patience::InMemory,
+    );
     deliver(shared, held, &topic, &mut outcome)
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use rmq_config::syntax::{HostPort, Syntax as _};
 use rmq_net::{CallError, Client};
 use rmq_protocol::{
-    body::{DataVersion, RegisterBrokerBody, TopicConfig, TopicConfigWrapper},
+    body::{DataVersion, PERM_WRITE, RegisterBrokerBody, TopicConfig, TopicConfigWrapper},
     header,
     remoting::{Command, request_code},
 };
@@ -61,7 +61,10 @@ fn registration(
     let table: BTreeMap<_, _> = topics
         .iter()
         .map(|topic| {
+            // A group outside the list hears of no further change, and a list would override a read-only topic.
+            let is_listed = topic.write_queue_nums > 0 && topic.perm & PERM_WRITE != 0;
             let topic = TopicConfig {
+                kept_order: topic.kept_order.clone().filter(|_| is_listed),
                 perm: topic.perm & permission,
                 ..TopicConfig::clone(topic)
             };

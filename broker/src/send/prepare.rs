@@ -4,6 +4,7 @@
 
 use std::{borrow::Cow, ops::Range, sync::Arc, time::Duration};
 
+use parking_lot::RwLockReadGuard;
 use rmq_protocol::{
     body::TopicConfig,
     header::SendMessageV2,
@@ -12,6 +13,7 @@ use rmq_protocol::{
         properties::{self, names},
         sys_flag,
     },
+    order::STAMP,
     remoting::request_code,
 };
 use rmq_store::{Append, AppendError, Appended};
@@ -31,6 +33,7 @@ use crate::{
     shared::{
         Call, Capability, Failure, Shared,
         ledger::{Charge, ENTRY_BYTES, Kept},
+        order,
     },
     timer, transaction,
 };
@@ -134,6 +137,8 @@ pub(crate) struct Group<'a> {
     may_wait: bool,
     /// Topic of the last send, which mostly is that of the next.
     topic: Option<Arc<TopicConfig>>,
+    /// Held once a topic keeps its order.
+    in_progress: Option<RwLockReadGuard<'a, ()>>,
     dispatch: Dispatch,
     /// The charge for each half message, with its index.
     halves: Vec<(usize, Charge)>,
@@ -188,6 +193,7 @@ impl<'a> Group<'a> {
             now,
             may_wait: false,
             topic: None,
+            in_progress: None,
             dispatch: Dispatch::default(),
             halves: Vec::new(),
             prepared: Vec::with_capacity(count),
@@ -227,12 +233,23 @@ impl<'a> Group<'a> {
             check::check_name(&header.topic)?;
             self.shared.tables.check_served(&header.topic)?;
             self.topic = self.shared.tables.topics().get(&header.topic);
+            if self
+                .topic
+                .as_ref()
+                .is_some_and(|it| it.kept_order.is_some())
+            {
+                self.begin_ordered(call, &header);
+            }
         }
         let Some(config) = &self.topic else {
             return Err(Refusal::NeedsWork);
         };
         if self.settings.broker_permission.get() as i32 & PERM_WRITE == 0 && config.order {
             return Err(Failure::no_permission("the broker sending message is forbidden").into());
+        }
+        if let Some(kept) = &config.kept_order {
+            let is_listed = header.queue_id.max(0) < config.write_queue_nums;
+            order::admit(kept, call.header.ext.get(STAMP), is_listed, self.now)?;
         }
         let queues = config.read_queue_nums.max(config.write_queue_nums);
         if header.queue_id >= queues {
@@ -250,6 +267,28 @@ impl<'a> Group<'a> {
             self.add_batch((call, out), header, queue_id)
         } else {
             self.add_single((call, out), &header, queue_id)
+        }
+    }
+
+    /// Makes a change of the topic's list of queues wait for this group's append.
+    fn begin_ordered(&mut self, call: &Call<'_>, header: &SendMessageV2<'_>) {
+        let shared = self.shared;
+        if self.in_progress.is_none() {
+            self.in_progress = Some(shared.writes.ordered.in_progress.read());
+            self.topic = shared.tables.topics().get(&header.topic);
+        }
+        // A proxy whose route is older than the first list sends no stamp. It names the topic as its group.
+        let is_proxy = || {
+            header.producer_group == header.topic
+                && shared.sessions.producers().members(&header.topic).is_none()
+        };
+        if call.header.ext.get(STAMP).is_none() && !is_proxy() {
+            let mut seen = shared.writes.ordered.remoting.lock();
+            if let Some(at) = seen.get_mut(header.topic.as_ref()) {
+                *at = self.now;
+            } else {
+                seen.insert(header.topic.to_string(), self.now);
+            }
         }
     }
 

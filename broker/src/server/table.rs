@@ -14,7 +14,7 @@ use crate::{
     admin, archive,
     clients::{heartbeat, queue_lock},
     features::Features,
-    forward, integrity, kv, lite, migrate, pop,
+    forward, integrity, kv, lite, migrate, order, pop,
     pull::{self, offset},
     quota, replication,
     send::send_back,

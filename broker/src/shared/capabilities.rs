@@ -26,12 +26,14 @@ pub(crate) enum Capability {
     LightQueues,
     /// Records of deletions and owners, copies of history from a former archive, and the mark before a cut-over's fence.
     SafeChanges,
+    /// The fixed lists of queues, and their barriers.
+    KeepOrder,
 }
 
 impl Capability {
     /// The key of the runtime table that lists a broker's capabilities, separated by commas.
     pub(crate) const KEY: &str = "capabilities";
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::Timers,
         Self::Transactions,
         Self::Users,
@@ -40,6 +42,7 @@ impl Capability {
         Self::Quotas,
         Self::LightQueues,
         Self::SafeChanges,
+        Self::KeepOrder,
     ];
 
     /// Those that a broker with these settings has, and expects of the other members.
@@ -58,6 +61,7 @@ impl Capability {
             Self::Quotas => "quotas",
             Self::LightQueues => "lightQueues",
             Self::SafeChanges => "safeChanges",
+            Self::KeepOrder => "keepOrder",
         }
     }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | requests and responses | `request`, `answer`, `respond`, `gate`, `namespace` |
 //! | clients, their rights and quotas | `session`, `access`, `limits` |
-//! | metadata and its replication | `tables`, `readers`, `history`, `change_log`, `replicated`, `optional_table` |
+//! | metadata and its replication | `tables`, `readers`, `order`, `history`, `change_log`, `replicated`, `optional_table` |
 //! | this member's role, also during a migration | `role`, `capabilities`, `registrar` |
 //! | reading queues | `elsewhere`, `retention`, `damage`, `cold`, `filter`, `light`, `cursor` |
 //! | appending | `commit`, `copy`, `own_fields`, `new_messages` |
@@ -35,6 +35,7 @@ pub(crate) mod limits;
 pub(crate) mod namespace;
 mod new_messages;
 mod optional_table;
+pub(crate) mod order;
 mod own_fields;
 mod pulse;
 pub(crate) mod readers;
@@ -156,6 +157,7 @@ pub(crate) struct Writes {
     /// What responses to sends say of this broker.
     pub own_fields: OwnFields,
     pub unique_ids: UniqueIds,
+    pub ordered: order::OrderedSends,
 }
 
 /// How this broker reaches other servers.
@@ -224,8 +226,11 @@ impl Shared {
     }
 
     /// Puts topics and tells the NameServers; waits for both. Not on an io thread.
-    pub(crate) fn put_topics(&self, topics: Vec<TopicConfig>) -> Result<(), PersistError> {
+    pub(crate) fn put_topics(&self, mut topics: Vec<TopicConfig>) -> Result<(), PersistError> {
         self.change_topics(|| {
+            for topic in &mut topics {
+                self.carry_order(topic);
+            }
             let adds_queues = self.start_new_queues(&topics)?;
             Ok((self.tables.topics().put(topics, self.now())?, adds_queues))
         })

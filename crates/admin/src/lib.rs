@@ -39,6 +39,7 @@ mod group;
 mod history;
 mod holdings;
 mod inventory;
+mod keep_order;
 mod lag;
 mod lite;
 mod message;
@@ -102,6 +103,7 @@ pub use group::{GroupChange, GroupDeletion, GroupOutcome, Groups};
 pub use history::ResentLetters;
 pub use holdings::{Part, Remains};
 pub use inventory::{Inventory, JavaVersion, OldConsumerGroup, OldGroup, OldMaster, OldNameServer};
+pub use keep_order::{OrderError, OrderPreview};
 pub use lag::{GroupLag, GroupLags, TopicLags};
 pub use lite::{
     ExpiryPreview, LaggingLiteTopic, LiteChange, LiteClient, LiteExpiry, LiteExpiryError, LiteLags,
@@ -124,6 +126,7 @@ pub use replication::Fence;
 pub use reset_count::ResetCounts;
 pub use retention::{RetentionSummary, needs_confirmation};
 pub use rmq_net::{ClientSecurity, Credentials};
+pub use rmq_protocol::order::{OrderBlocker, OrderPhase, OrderStatus, QueueCounts};
 pub use rmq_selector::{Selector, SelectorError};
 pub use route::{Queue, TopicRoute};
 pub use runtime::{BrokerRuntime, ReplicaLag};

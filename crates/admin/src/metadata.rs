@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_protocol::{
     body::{PERM_WRITE, SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper},
+    order::is_kept,
     remoting::{Command, request_code},
 };
 use rmq_types::system;
@@ -24,7 +25,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// What every group that takes sends needs: not the topics that are `placed` on chosen groups, nor those
+    /// What every group that takes sends needs: not the topics that are `placed` on chosen groups or keep their order, nor those
     /// that take no sends here, which may be what is left of one that has moved away.
     #[must_use]
     pub fn shared(mut self, placed: &BTreeSet<String>) -> Self {
@@ -56,7 +57,9 @@ impl Metadata {
 }
 
 fn is_shared(topic: &TopicConfig, placed: &BTreeSet<String>) -> bool {
-    topic.perm & PERM_WRITE != 0 && !placed.contains(&topic.topic_name)
+    topic.perm & PERM_WRITE != 0
+        && !placed.contains(&topic.topic_name)
+        && !is_kept(&topic.attributes)
 }
 
 const FNV_START: u64 = 0xcbf2_9ce4_8422_2325;

@@ -13,6 +13,7 @@ pub mod java_properties;
 pub mod json;
 pub mod lite;
 pub mod message;
+pub mod order;
 pub mod pop;
 pub mod remoting;
 pub mod retention;

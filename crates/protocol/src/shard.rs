@@ -26,6 +26,13 @@ pub fn home<'a>(route: &'a TopicRouteData, key: &str) -> Option<(&'a str, i32)> 
             (it.broker_name.as_str(), queues.min(QUEUES_MAX))
         })
         .collect();
+    if let Some(list) = &route.queue_list {
+        writable = list
+            .queues
+            .iter()
+            .map(|it| (it.0.as_str(), *it.1))
+            .collect();
+    }
     writable.sort_unstable();
     let total = writable
         .iter()

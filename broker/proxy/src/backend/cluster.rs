@@ -143,6 +143,19 @@ impl Cluster {
         self.routes.get(topic, Instant::now(), ask).await
     }
 
+    /// The route for a remoting client. Brokers allow for the client's own 30 s with a fixed list, but not for this cache.
+    pub(crate) async fn route_to_pass_on(
+        self: &Arc<Self>,
+        topic: &str,
+    ) -> Result<Arc<Route>, Refusal> {
+        self.routes.doubt(topic);
+        let route = self.route(topic).await?;
+        if route.list_version().is_none() {
+            return Ok(route);
+        }
+        Arc::clone(self).ask_route(topic.to_owned()).await
+    }
+
     /// Whether the topic `prefixed` exists. Unlike a missing route, a "no" outlasts an outage of the NameServers, so
     /// that clients can go on using the topic `bare`.
     pub(crate) async fn has_prefixed(

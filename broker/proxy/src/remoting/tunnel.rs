@@ -152,7 +152,8 @@ impl Tunnel {
     /// The route of a topic, in which the proxy stands for every broker.
     async fn route(&self, request: &Command) -> Result<Command, Refusal> {
         let topic = request.ext.get("topic").unwrap_or_default();
-        let route = self.gateway.cluster.route(topic).await?.seen_at(&self.own);
+        let route = self.gateway.cluster.route_to_pass_on(topic).await?;
+        let route = route.seen_at(&self.own);
         let standard = request.version >= VERSION_STANDARD_JSON
             || request.ext.is_true("acceptStandardJsonOnly");
         let body = if standard {

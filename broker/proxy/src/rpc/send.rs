@@ -1,14 +1,15 @@
 //! SendMessage: one request of a client becomes one request to one broker.
 //!
 //! **Invariant:** a request is sent a second time only if the first certainly never reached a
-//! broker. A message group or lite topic always goes to its own queue.
+//! broker, or was refused for its list of queues. A message group or lite topic always goes to its own queue.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rmq_protocol::header::{SendMessageResponse as Stored, SendMessageV2};
 use rmq_protocol::message::OffsetId;
+use rmq_protocol::order;
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use rmq_types::system;
 
@@ -24,6 +25,9 @@ use crate::rules::transactions::Half;
 
 /// A broker's time for a send: its own waits for disk and replicas are shorter.
 const WITHIN: Duration = Duration::from_secs(5);
+
+/// The time between tries while a list of queues changes.
+const REROUTE: Duration = Duration::from_millis(25);
 
 /// To send such a message again helps nobody.
 const NO_TIMER: &str = "the broker does not support messages with a delivery timestamp";
@@ -47,7 +51,7 @@ pub(super) async fn send(
         now: gateway.now(),
     };
     let batch = Batch::new(asked.messages, bounds)?;
-    let route = gateway.cluster.route(&batch.topic).await?;
+    let mut route = gateway.cluster.route(&batch.topic).await?;
     if gateway.options.check_message_type {
         let kind = gateway.cluster.kind(&batch.topic, &route).await?;
         for message in &batch.messages {
@@ -64,27 +68,41 @@ pub(super) async fn send(
             .map_or(MessageType::Normal, |one| one.kind),
     };
     let (mut header, cmd) = prepared(batch)?;
-    let within = context.within(WITHIN);
+    let mut deadline = None;
+    let mut within = context.within(WITHIN);
     let mut avoided = None;
-    let mut tries = 0;
     loop {
-        tries += 1;
         let place = place(&gateway, &route, group.as_deref(), avoided.as_deref())?;
         header.queue_id = place.queue;
         header.broker_name = Some(place.broker.to_owned().into());
-        let cmd = context.caller.restrict(cmd.clone().with_header(&header));
+        let mut cmd = cmd.clone().with_header(&header);
+        if let Some(version) = route.list_version() {
+            cmd = cmd.with_ext(order::STAMP, version.to_string());
+        }
+        let cmd = context.caller.restrict(cmd);
         let answer = gateway.cluster.exchange(place.addr, cmd, within).await;
         gateway.cluster.heard(&sent.topic, &answer);
         match answer {
+            Ok(answer) if is_for_other_list(&answer) && within > 4 * REROUTE => {
+                let deadline = *deadline.get_or_insert_with(|| Instant::now() + within);
+                tokio::time::sleep(REROUTE).await;
+                route = gateway.cluster.route(&sent.topic).await?;
+                within = deadline.saturating_duration_since(Instant::now());
+            }
             Ok(answer) => return stored(sent, place.broker, &answer),
             Err(error) => {
-                if tries > 1 || !error.is_unsent() || group.is_some() {
+                if avoided.is_some() || !error.is_unsent() || group.is_some() {
                     return Err(Refusal::of_call(&error));
                 }
                 avoided = Some(place.broker.to_owned());
             }
         }
     }
+}
+
+fn is_for_other_list(answer: &Command) -> bool {
+    answer.code == response_code::SERVICE_NOT_AVAILABLE
+        && (answer.remark.as_deref()).is_some_and(|it| it.starts_with(order::CHANGING))
 }
 
 fn place<'r>(

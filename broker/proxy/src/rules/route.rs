@@ -43,7 +43,8 @@ pub(crate) struct Route {
 
 impl Route {
     /// From what a NameServer says.
-    pub(crate) fn new(data: TopicRouteData) -> Self {
+    pub(crate) fn new(mut data: TopicRouteData) -> Self {
+        data.add_absent_groups();
         let masters: BTreeMap<String, String> = data
             .broker_datas
             .iter()
@@ -74,6 +75,11 @@ impl Route {
             writable,
             queues,
         }
+    }
+
+    /// The version of the fixed list of queues, if the topic keeps its order.
+    pub(crate) fn list_version(&self) -> Option<u64> {
+        self.data.queue_list.as_ref().map(|it| it.version)
     }
 
     /// The address of a broker's master.

@@ -73,6 +73,7 @@ fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
         archive,
         // Their messages are in the queues of topics, whose bounds and offsets `queues` reads.
         pulls: _,
+        orders: _,
         retentions: _,
         // These hold requests that are not acknowledged yet.
         sends: _,

@@ -103,6 +103,9 @@ impl RouteTable {
                     .insert(member.addr.clone(), servers);
             }
         }
+        if let Some(list) = self.queue_list(name) {
+            super::listed::fix(&mut route, list);
+        }
         (!route.broker_datas.is_empty()).then_some(route)
     }
 

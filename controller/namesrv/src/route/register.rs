@@ -362,6 +362,7 @@ impl RouteTable {
                 queues.perm &= !PERM_WRITE;
             }
             topic.put(&registration.broker, queues);
+            topic.set_list(registration.broker.as_str(), settings.list.as_deref());
         }
     }
 }

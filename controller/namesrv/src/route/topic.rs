@@ -3,6 +3,7 @@
 //! **Invariant:** the entries of a topic are sorted by broker name and there is one per name. What
 //! it does not do: registrations of whole brokers (`register`), removal with a broker (`leave`).
 
+use rmq_protocol::order::QueueList;
 use rmq_types::{BrokerName, TopicName, limits};
 
 use super::{RouteTable, answer::Answers};
@@ -44,6 +45,8 @@ pub struct TopicSettings {
     pub name: TopicName,
     /// Its queues on that broker.
     pub queues: QueueSettings,
+    /// Its fixed list of queues, if it keeps its order.
+    pub list: Option<Box<QueueList>>,
 }
 
 /// What lists of topics by unit flag look at.
@@ -89,6 +92,7 @@ pub enum RegisterTopicError {
 pub(super) struct Entry {
     pub(super) broker: BrokerName,
     pub(super) queues: QueueSettings,
+    pub(super) list: Option<Box<QueueList>>,
 }
 
 #[derive(Debug, Default)]
@@ -115,11 +119,23 @@ impl Topic {
                 Entry {
                     broker: broker.clone(),
                     queues,
+                    list: None,
                 },
             ),
         }
         self.answers = None;
         true
+    }
+
+    pub(super) fn set_list(&mut self, broker: &str, list: Option<&QueueList>) {
+        let entry = self
+            .position(broker)
+            .ok()
+            .and_then(|at| self.entries.get_mut(at));
+        if let Some(entry) = entry.filter(|it| it.list.as_deref() != list) {
+            entry.list = list.cloned().map(Box::new);
+            self.answers = None;
+        }
     }
 
     /// Removes the entries that `keep` refuses; true when one went.

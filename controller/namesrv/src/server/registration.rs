@@ -119,7 +119,11 @@ fn topics(wrapper: &TopicConfigWrapper) -> Vec<TopicSettings> {
             sys_flag: config.topic_sys_flag,
         };
         let name = TopicName::parse(name).ok()?;
-        queues.is_sane().then_some(TopicSettings { name, queues })
+        let list = (config.kept_order.as_ref()).map(|it| Box::new(it.plan.list.clone()));
+        let list = list.filter(|it| rmq_protocol::order::is_legal(&it.queues));
+        queues
+            .is_sane()
+            .then_some(TopicSettings { name, queues, list })
     });
     settings.collect()
 }

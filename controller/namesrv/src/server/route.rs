@@ -7,7 +7,7 @@ use rmq_config::NamespaceMode;
 use rmq_net::Outbox;
 use rmq_protocol::{
     header::{DecodeHeader, GetRoute},
-    remoting::{ResponseWriter, VERSION_STANDARD_JSON, response_code},
+    remoting::{Language, ResponseWriter, VERSION_STANDARD_JSON, response_code},
 };
 use rmq_types::system;
 
@@ -15,7 +15,7 @@ use super::{
     call::{Call, Refusal, echo},
     core::Core,
 };
-use crate::route::Flavour;
+use crate::route::{Flavour, adapt_for_go};
 
 /// Java's own hint after the reason.
 const HINT: &str = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.";
@@ -51,7 +51,8 @@ fn answer(core: &Core, call: &Call<'_>, out: &mut Outbox) -> Result<(), Refusal>
     let zone = ext
         .get("__ZONE_NAME")
         .filter(|zone| !zone.trim().is_empty() && ext.is_true("__ZONE_MODE"));
-    if zone.is_some() || call.listener.is_some() {
+    let is_for_go = call.header.language == Language::Go && state.table.queue_list(topic).is_some();
+    if is_for_go || zone.is_some() || call.listener.is_some() {
         let order = core.order_conf(&state.options, topic);
         let route = match zone {
             Some(zone) => state.table.route_in_zone(topic, zone, order.as_deref()),
@@ -63,6 +64,9 @@ fn answer(core: &Core, call: &Call<'_>, out: &mut Outbox) -> Result<(), Refusal>
             route = translated.ok_or_else(|| not_advertised(topic, listener))?;
         }
         drop(state);
+        if is_for_go {
+            adapt_for_go(&mut route);
+        }
         // The route of a zone always has the form of old clients, as in Java.
         let body = if standard && zone.is_none() {
             route.to_json()

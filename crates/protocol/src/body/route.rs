@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{TopicQueueMappingInfo, json_body};
-use crate::json;
+use crate::{json, order::QueueList};
 
 /// `TopicRouteData`, answer to code 105.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,12 +20,34 @@ pub struct TopicRouteData {
     pub order_topic_conf: Option<String>,
     /// Queues by broker group.
     pub queue_datas: Vec<QueueData>,
+    /// The fixed list of a topic that keeps its order. Only this project's NameServers send it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue_list: Option<QueueList>,
     /// Static topics only, by broker name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic_queue_mapping_by_broker: Option<BTreeMap<String, TopicQueueMappingInfo>>,
 }
 
 impl TopicRouteData {
+    /// Adds the groups of the fixed list that are away, without an address, so that their queues still count.
+    pub fn add_absent_groups(&mut self) {
+        for (name, count) in self.queue_list.iter().flat_map(|it| &it.queues) {
+            if let Err(at) = (self.queue_datas).binary_search_by(|it| it.broker_name.cmp(name)) {
+                let queues = QueueData {
+                    broker_name: name.clone(),
+                    perm: super::PERM_WRITE,
+                    write_queue_nums: *count as i32,
+                    ..QueueData::default()
+                };
+                self.queue_datas.insert(at, queues);
+                self.broker_datas.push(BrokerData {
+                    broker_name: name.clone(),
+                    ..BrokerData::default()
+                });
+            }
+        }
+    }
+
     /// The form for requests of versions below V4_9_4: integer keys without quotes.
     #[must_use]
     pub fn to_json_legacy(&self) -> Vec<u8> {

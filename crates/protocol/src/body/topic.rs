@@ -29,6 +29,9 @@ java_enum! {
 pub struct TopicConfig {
     /// Attributes such as `message.type`.
     pub attributes: BTreeMap<String, String>,
+    /// What a broker of this project stores if the topic keeps its order. No request sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept_order: Option<Box<crate::order::KeptOrder>>,
     /// Whether the topic is ordered.
     pub order: bool,
     /// 4 read, 2 write, 1 inherit.
@@ -49,6 +52,7 @@ impl Default for TopicConfig {
     fn default() -> Self {
         Self {
             attributes: BTreeMap::new(),
+            kept_order: None,
             order: false,
             perm: 6,
             read_queue_nums: 16,

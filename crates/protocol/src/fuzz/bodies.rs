@@ -14,6 +14,7 @@ use crate::{
     },
     java_properties,
     json::{self, JsonError},
+    order::{OrderChange, OrderPlan, OrderReport, OrderStatus},
 };
 
 /// What references may add to a text.
@@ -62,7 +63,7 @@ pub fn fuzz_bodies(data: &[u8]) {
         DataVersion HeartbeatData KvTable LockBatchRequest QueryAssignmentRequest
         RegisterBrokerBody ResetOffsetBody SubscriptionGroupWrapper TopicConfigWrapper TopicList
         TopicRouteData QuotaList LiteSubscriptionCtl BrokerLiteInfo ParentTopicInfo LiteTopicInfo
-        LiteClientInfo LiteGroupInfo Holdings OtherReaders
+        LiteClientInfo LiteGroupInfo Holdings OtherReaders OrderChange OrderPlan OrderReport OrderStatus
     }
     if let Ok(route) = TopicRouteData::from_json(data) {
         let again = TopicRouteData::from_json(&route.to_json_legacy());

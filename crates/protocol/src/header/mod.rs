@@ -29,6 +29,7 @@ mod timer;
 mod topic;
 mod transaction;
 
+pub use crate::order::{CHANGE_ORDER, GET_ORDER, SYNC_ORDER};
 pub use archive::*;
 pub use auth::*;
 pub use client::*;

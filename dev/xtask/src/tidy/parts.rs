@@ -31,6 +31,7 @@ const USES: &[(&str, &str)] = &[
     ("lite", "access reads sessions stats store tables"),
     ("migrate", "access peers store tables"),
     ("new_queues", "peers tables"),
+    ("order", "reads sessions store tables writes"),
     ("pop", "access peers reads stats store tables"),
     ("pull", "access reads sessions stats store tables"),
     ("quota", "access peers stats"),

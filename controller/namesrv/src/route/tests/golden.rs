@@ -29,6 +29,7 @@ fn table(mapping: bool) -> RouteTable {
     let topics = wrapper.topic_config_table.values();
     let topics: Vec<_> = topics
         .map(|config| TopicSettings {
+            list: None,
             name: TopicName::parse(&config.topic_name).unwrap(),
             queues: QueueSettings {
                 read_queues: config.read_queue_nums,

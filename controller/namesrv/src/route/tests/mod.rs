@@ -33,6 +33,7 @@ pub(super) fn topic(name: &str) -> TopicSettings {
         sys_flag: 0,
     };
     TopicSettings {
+        list: None,
         name: TopicName::parse(name).unwrap(),
         queues,
     }

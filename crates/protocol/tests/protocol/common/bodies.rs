@@ -105,6 +105,7 @@ pub fn route() -> TopicRouteData {
     TopicRouteData {
         broker_datas: vec![broker()],
         filter_server_table: BTreeMap::new(),
+        queue_list: None,
         order_topic_conf: Some(text("broker-a:4")),
         queue_datas: vec![QueueData {
             broker_name: text("broker-a"),

@@ -1,0 +1,141 @@
+//! What sends, reads and changes of a topic must obey if it keeps its order. `order/` changes the list.
+//!
+//! **Invariant:** a read is cut by the settings as they are after it, so it cannot miss a barrier before its messages.
+
+use std::collections::HashMap;
+
+use parking_lot::{Mutex, RwLock};
+use rmq_protocol::{
+    body::TopicConfig,
+    order::{self, CHANGING, KeptOrder},
+    remoting::response_code,
+};
+use rmq_store::{ReadOutcome, ReadStatus};
+use rmq_types::Timestamp;
+
+use super::{Failure, Shared, change_log};
+use crate::files::PersistError;
+
+/// The sends to topics that keep their order.
+#[derive(Default)]
+pub(crate) struct OrderedSends {
+    /// Shared from the check of a send to its append, so that a master can wait for those that passed an old list.
+    pub(crate) in_progress: RwLock<()>,
+    /// When a remoting producer last sent to each topic.
+    pub(crate) remoting: Mutex<HashMap<String, Timestamp>>,
+}
+
+/// Refuses a send whose queue may have been chosen from another list than the open one.
+pub(crate) fn admit(
+    order: &KeptOrder,
+    stamp: Option<&str>,
+    is_listed: bool,
+    now: Timestamp,
+) -> Result<(), Failure> {
+    let version = order.plan.list.version;
+    let why = match stamp {
+        _ if order.plan.is_closed || order.is_held => "not all of its masters have confirmed it",
+        // The first list moves no key.
+        None | Some("1") if version == 0 => return Ok(()),
+        None if now.millis() < order.paused_until => "remoting producers pause for up to 35 s",
+        _ if is_listed && stamp.is_none_or(|it| it.parse() == Ok(version)) => return Ok(()),
+        _ => "the sender's route is outdated",
+    };
+    let remark = format!("{CHANGING}, and {why}; try again");
+    Err(Failure::new(response_code::SERVICE_NOT_AVAILABLE, remark))
+}
+
+/// The offset at which a consumer group must stop in a queue.
+pub(crate) fn limit(order: &KeptOrder, group: &str, queue: u32) -> Option<i64> {
+    let cleared = order.plan.cleared.get(group);
+    let cleared = cleared.filter(|_| !order.is_held && !order.reset.contains(group));
+    let last = *cleared.unwrap_or(&order.plan.floor);
+    let (_, ends) = order.ends.iter().find(|(part, _)| *part >= last)?;
+    Some(ends.get(queue as usize).copied().unwrap_or(0))
+}
+
+/// Makes a read from `from` look as if the queue ended at `limit`.
+pub(crate) fn cut(outcome: &mut ReadOutcome, from: i64, limit: i64) {
+    use ReadStatus::{Elsewhere, Found, NoMatchedMessage, NotInMemory};
+    if !matches!(
+        outcome.status,
+        Found | NoMatchedMessage | NotInMemory | Elsewhere
+    ) {
+        return;
+    }
+    let kept = outcome.queue_offsets.partition_point(|it| *it < limit);
+    outcome.queue_offsets.truncate(kept);
+    outcome.messages.truncate(kept);
+    outcome.bytes = outcome.messages.iter().map(|it| it.len()).sum();
+    outcome.max = outcome.max.min(limit.max(from));
+    outcome.next = outcome.next.min(limit.max(from));
+    if from >= limit {
+        outcome.status = ReadStatus::OffsetOverflowOne;
+    } else if kept == 0 && outcome.status == Found {
+        outcome.status = NoMatchedMessage;
+    }
+}
+
+impl Shared {
+    /// As [`limit`], by the present settings. `topic` may be as old as a long poll.
+    pub(crate) fn order_limit(&self, topic: &TopicConfig, group: &str, queue: u32) -> Option<i64> {
+        topic.kept_order.as_ref()?;
+        let topic = self.tables.topics().get(&topic.topic_name)?;
+        let order = topic.kept_order.as_ref()?;
+        // A replica shows messages a moment before it has applied the change that precedes them.
+        let may_lag = order.plan.is_closed && !self.role.leads();
+        // Any other group hears of no further plan, and holds only messages that were delayed.
+        let is_member =
+            topic.write_queue_nums > 0 || order.plan.former.contains(self.identity.name.as_str());
+        let limit = may_lag
+            .then_some(0)
+            .or_else(|| limit(order, group, queue).filter(|_| is_member));
+        limit.filter(|_| self.is_reader(&topic.topic_name, group))
+    }
+
+    /// Gives new settings of a topic what only brokers change. The caller holds `Tables::writing`.
+    pub(super) fn carry_order(&self, topic: &mut TopicConfig) {
+        topic.kept_order = order::is_kept(&topic.attributes).then(Box::default);
+        if topic.kept_order.is_some()
+            && let Some(current) = self.tables.topics().get(&topic.topic_name)
+            && let Some(order) = &current.kept_order
+        {
+            topic.kept_order = Some(order.clone());
+            if order.plan.list.version > 0 {
+                topic.write_queue_nums = current.write_queue_nums;
+            }
+        }
+    }
+
+    /// Changes what is stored with a topic that keeps its order; returns whether it differs. Waits for the disk, but
+    /// not for the NameServers, because sends may be waiting.
+    pub(crate) fn edit_order(
+        &self,
+        name: &str,
+        edit: impl FnOnce(&mut KeptOrder),
+    ) -> Result<bool, PersistError> {
+        let _writing = self.tables.writing();
+        let current = self.tables.topics().get(name);
+        let Some(current) = current.filter(|it| order::is_kept(&it.attributes)) else {
+            return Ok(false);
+        };
+        let mut topic = TopicConfig::clone(&current);
+        let order = topic.kept_order.get_or_insert_default();
+        edit(order);
+        if order.plan.list.version > 0 {
+            let own = order.plan.list.queues.get(self.identity.name.as_str());
+            topic.write_queue_nums = own.map_or(0, |it| *it as i32);
+            topic.read_queue_nums = topic.read_queue_nums.max(topic.write_queue_nums);
+        }
+        let adds_queues = self.start_new_queues(std::slice::from_ref(&topic))?;
+        let Some(changed) = self.tables.topics().put(vec![topic], self.now())? else {
+            return Ok(false);
+        };
+        change_log::replicate(self);
+        if adds_queues {
+            self.report_new_queues();
+        }
+        drop((self.peers.registrar).announce(changed.names, changed.version));
+        Ok(true)
+    }
+}

@@ -3,7 +3,7 @@
 {{- $account := include "operator.serviceAccount" . }}
 {{- $watched := include "operator.namespaces" . | fromJsonArray }}
 {{- $teams := .Values.watch.teams | default list | uniq }}
-{{- if or $teams (not $watched) }}
+{{- if and (dig "security" true .Values.rbac) (or $teams (not $watched)) }}
 ---
 # For the members of a team. Bind it in the team's namespace, and never in a cluster's.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -94,49 +94,39 @@ pub(super) fn check(manifest: Manifest, shown: &str) -> anyhow::Result<(RocketMQ
 
 /// The manifest with the teams' objects as the operator would admit them.
 fn admitted(mut it: Manifest, problems: &mut Vec<String>) -> Manifest {
-    let (cluster, ledger, others) = (&it.cluster, &mut Ledger::default(), &mut it.others);
-    admit(&mut it.topics, cluster, ledger, others, problems);
-    admit(&mut it.consumer_groups, cluster, ledger, others, problems);
-    admit(&mut it.users, cluster, ledger, others, problems);
-    admit(&mut it.acl_policies, cluster, ledger, others, problems);
+    problems.extend(admit(&mut it.topics, &it.cluster));
+    problems.extend(admit(&mut it.consumer_groups, &it.cluster));
+    problems.extend(admit(&mut it.users, &it.cluster));
+    problems.extend(admit(&mut it.acl_policies, &it.cluster));
     for user in it.users.iter().filter(|user| user.is_guest()) {
         if let Some(source) = &user.spec.password_secret_ref
-            && let Some(secret) = it.contents.get(&format!("Secret {}", source.name))
+            && let title = format!("Secret {}", source.name)
+            && let Some(secret) = it.contents.get(&title)
             && secret["metadata"]["namespace"] != user.origin()
         {
-            let (user, name) = (user.username(), &source.name);
-            problems.push(format!("User {user}: Secret {name} must be in the user's namespace, and the only one of that name"));
+            problems.push(format!("{title} must be only in its user's namespace"));
         }
     }
     it
 }
 
-fn admit<K: Declared>(
-    all: &mut Vec<K>,
-    cluster: &RocketMQCluster,
-    ledger: &mut Ledger,
-    others: &mut Vec<String>,
-    problems: &mut Vec<String>,
-) {
-    for object in std::mem::take(all) {
-        let title = format!("{} {}", K::kind(&()), object.name_any().escape_debug());
-        let (name, home) = object.cluster_ref();
-        let grant = grant_of(&cluster.spec.teams, object.origin());
-        // In a team's namespace, an object without `clusterNamespace` means another cluster.
-        let is_astray = home.map_or(grant.is_ok(), |home| {
-            cluster.namespace().is_some_and(|it| it != home)
-        });
-        if is_astray {
-            others.push(title);
-        } else if !object.is_guest() || name != cluster.name_any() {
-            all.push(object);
-        } else {
-            match grant.and_then(|grant| ledger.admit(grant, &object)) {
-                Ok(object) => all.push(object),
-                Err(why) => problems.push(format!("{title}: {why}")),
+/// Returns the refusals. No two kinds share a ceiling, so each has its own ledger.
+fn admit<K: Declared>(all: &mut [K], cluster: &RocketMQCluster) -> Vec<String> {
+    let (mut ledger, mut refusals, own) = (Ledger::default(), Vec::new(), cluster.name_any());
+    for it in all.iter_mut().filter(|it| it.cluster_ref().0 == own) {
+        let admitted = match grant_of(&cluster.spec.teams, it.origin()) {
+            Err(_) if !it.is_guest() => continue,
+            _ if !it.is_guest() || cluster.namespace().is_some_and(|home| home != it.home()) => {
+                Err("set spec.clusterNamespace to the cluster's namespace".to_owned())
             }
+            grant => grant.and_then(|grant| ledger.admit(grant, &*it)),
+        };
+        match admitted {
+            Ok(admitted) => *it = admitted,
+            Err(why) => refusals.push(format!("{} {}: {why}", K::kind(&()), it.name_any())),
         }
     }
+    refusals
 }
 
 /// The objects of the manifest's cluster, and the titles of all others.

@@ -202,7 +202,8 @@ fn rights_of_some(charts: &Charts) -> anyhow::Result<()> {
 fn rights_of_all(charts: &Charts) -> anyhow::Result<()> {
     let all = charts.render("operator", &["--set", "watch.mode=all"])?;
     anyhow::ensure!(namespaces(&all).is_empty(), "{:?}", namespaces(&all));
-    anyhow::ensure!(cluster_wide(&all).len() == 2, "{:?}", cluster_wide(&all));
+    // The third is for the members of teams, and is bound to nobody.
+    anyhow::ensure!(cluster_wide(&all).len() == 3, "{:?}", cluster_wide(&all));
     let words = arguments(&all)?;
     anyhow::ensure!(
         !words

@@ -53,7 +53,7 @@ pub(in crate::run) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(
     }
     let mut after = status::cluster(&facts, &members);
     after.default_user_quota = pass.default_user_quota.cloned();
-    after.teams = Box::pin(crate::run::resources::teams::align(parts)).await;
+    Box::pin(crate::run::resources::teams::align(parts, &mut after.teams)).await;
     if context
         .write_status(cluster, cluster.status.as_ref(), &after)
         .await?

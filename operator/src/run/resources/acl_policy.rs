@@ -3,22 +3,19 @@
 //! **Invariant:** brokers hold one ACL per user, so applying or deleting any part writes the sum of all parts.
 
 use super::broker_object::{Outcome, on_every_master};
-use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, in_force, rank};
-use super::teams;
+use super::lifecycle::{BrokerResource, Condition, NotApplied, Report, Target, in_force};
 use super::user::unless_unsupported;
+use super::{lifecycle::objects_in, lifecycle::rank, teams};
 use crate::build::Kind;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::{Context, ReconcileError};
 use crate::run::runtime::scope::{Guarded, Stores};
 use crate::run::runtime::store::Store;
 use crate::security::accounts::acl;
-use crate::teams::{Declared as _, owns_topic, trim};
-use rmq_operator_api::{
-    AccessControl, AclPolicy, AclPolicyStatus, ConditionReason, ObjectDeletionPolicy, User,
-};
+use crate::teams::{Declared as _, stem};
+use rmq_operator_api::{AccessControl, AclPolicy, AclPolicyStatus, ConditionReason, User};
 use rmq_protocol::body::{PolicyEntryInfo, PolicyInfo};
 use rmq_types::ClusterName;
-use std::collections::BTreeMap;
 
 /// Keeps one team from filling the ACL of another's user.
 const TEAM_ENTRIES_MAX: usize = 500;
@@ -33,15 +30,12 @@ impl BrokerResource for AclPolicy {
         &stores.acl_policies
     }
 
-    fn common(&self) -> Common<'_> {
-        Common {
-            name: self.metadata.name.as_deref().unwrap_or_default(),
-            deletion_policy: ObjectDeletionPolicy::Delete,
-            conditions: self
-                .status
-                .as_ref()
-                .map_or(&[], |status| &status.conditions),
-        }
+    fn deletes(&self) -> bool {
+        true
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |it| &it.conditions)
     }
 
     fn parse_name(_: &str) -> Result<(), String> {
@@ -50,6 +44,16 @@ impl BrokerResource for AclPolicy {
 
     async fn apply(&self, (): &(), target: &Target<'_>) -> Result<(Outcome, ()), NotApplied> {
         ensure_access_control(target.parts())?;
+        let (user, cluster) = (&self.spec.user, target.cluster);
+        let users = teams::named::<User>(target.parts(), user);
+        let is_refused = |it: &User| it.is_guest() && !teams::is_granted(it, cluster);
+        // Only another team's part can be written without the user's own permissions.
+        let shares =
+            teams::grant(cluster, self.origin()).is_ok_and(|it| !user.starts_with(&it.prefix));
+        if !shares && users.first().is_some_and(is_refused) {
+            let why = format!("it waits until User {user} keeps to its grant");
+            return Err((ConditionReason::NotGranted, why));
+        }
         if self.is_guest() {
             return Ok((Box::pin(replace_part(self, target)).await?, ()));
         }
@@ -70,10 +74,8 @@ impl BrokerResource for AclPolicy {
         target: &Target<'_>,
     ) -> Result<Vec<String>, String> {
         if self.is_guest() {
-            return Box::pin(replace_part(self, target))
-                .await
-                .map_err(|(_, why)| why)?
-                .into_complete();
+            let outcome = Box::pin(replace_part(self, target)).await;
+            return outcome.map_err(|(_, why)| why)?.into_complete();
         }
         let (user, admin) = (&self.spec.user, &target.admin);
         let rest = &acl_of(user, target.parts()).map_err(|(_, why)| why)?;
@@ -109,65 +111,42 @@ impl BrokerResource for AclPolicy {
 
 /// The whole ACL of a user, without the objects that are being deleted.
 pub(super) fn acl_of(username: &str, parts: Parts<'_>) -> Result<Vec<PolicyInfo>, NotApplied> {
-    let mut users = in_force(parts, |user: &User| user.username() == username);
-    if users.is_empty()
-        && let Some(mut user) = teams::named::<User>(parts, username)
-            .into_iter()
-            .min_by_key(rank)
-    {
-        trim(teams::grant(parts.cluster, user.origin())?, &mut user);
-        users.push(user);
-    }
+    let mut users = teams::named::<User>(parts, username);
+    users.truncate(1);
+    users.retain(|it| it.metadata.deletion_timestamp.is_none());
+    users.retain(|it| !it.is_guest() || teams::is_granted(it, parts.cluster));
     let mut policies = in_force(parts, |policy: &AclPolicy| policy.spec.user == username);
-    policies.extend(of_teams(username, parts).0);
+    let of_teams = teams::guests(parts, |it: &AclPolicy| it.spec.user == username);
+    policies.extend(of_teams.into_iter().filter(|it| fits(it, parts)));
     acl(username, &users, &policies).map_err(|why| (ConditionReason::InvalidSpec, why))
 }
 
-/// The teams' policies for a user: those that count, and those past [`TEAM_ENTRIES_MAX`].
-fn of_teams(username: &str, parts: Parts<'_>) -> (Vec<AclPolicy>, Vec<AclPolicy>) {
-    let mut all = teams::guests(parts, |it: &AclPolicy| it.spec.user == username);
-    all.sort_by_cached_key(rank);
-    let mut entries = BTreeMap::<_, usize>::new();
-    all.into_iter().partition(|policy| {
-        let team = teams::grant(parts.cluster, policy.origin())
-            .ok()
-            .map(|it| &it.prefix);
-        let sum = entries.entry(team).or_default();
-        *sum += policy
-            .spec
-            .permissions
-            .iter()
-            .map(|it| it.topics.len() + it.groups.len())
-            .sum::<usize>();
-        *sum <= TEAM_ENTRIES_MAX
-    })
+/// Whether a policy and the older ones of its namespace for the same user keep to [`TEAM_ENTRIES_MAX`].
+fn fits(policy: &AclPolicy, parts: Parts<'_>) -> bool {
+    let counts = |it: &AclPolicy| it.spec.user == policy.spec.user && rank(it) <= rank(policy);
+    let all = objects_in(parts, policy.origin(), counts);
+    let all = all.iter().flat_map(|it| &it.spec.permissions);
+    let entries: usize = all.map(|it| it.topics.len() + it.groups.len()).sum();
+    entries <= TEAM_ENTRIES_MAX
 }
 
 /// Replaces only the entries under the team's prefix, because the user may be anybody's.
 async fn replace_part(policy: &AclPolicy, target: &Target<'_>) -> Result<Outcome, NotApplied> {
     let (parts, admin, user) = (target.parts(), &target.admin, &policy.spec.user);
-    if of_teams(user, parts)
-        .1
-        .iter()
-        .any(|it| it.metadata.uid == policy.metadata.uid)
-    {
-        let why =
-            format!("a team's policies may give one user {TEAM_ENTRIES_MAX} names: use a final *");
-        return Err(teams::not_granted(why));
+    let is_deleted = policy.metadata.deletion_timestamp.is_some();
+    if !is_deleted && !fits(policy, parts) {
+        let why = format!("policies may give one user {TEAM_ENTRIES_MAX} names: use a final *");
+        return Err((ConditionReason::NotGranted, why));
     }
-    let (grant, books) = (
-        teams::grant(parts.cluster, policy.origin())?,
-        teams::Books::of(parts),
-    );
-    let is_ours = &|entry: &PolicyEntryInfo| match entry.resource.split_once(':') {
-        Some(("Topic", name)) => owns_topic(grant, name),
-        Some(("Group", name)) => name.starts_with(&grant.prefix),
-        _ => false,
+    let prefix = &teams::grant(parts.cluster, policy.origin())?.prefix;
+    let is_ours = &|entry: &PolicyEntryInfo| {
+        (entry.resource.split_once(':')).is_some_and(|(_, name)| stem(name).starts_with(prefix))
     };
-    let _alone = books.acl_edit.lock().await;
+    let edit = Box::pin(teams::books(parts)).await.acl_edit.clone();
+    let _alone = edit.lock().await;
     let mut part = acl_of(user, parts)?.pop().unwrap_or_default();
     part.entries.retain(is_ours);
-    let (part, is_deleted) = (&part, policy.metadata.deletion_timestamp.is_some());
+    let part = &part;
     let replace = |master: String| async move {
         if is_deleted && unless_unsupported(admin.user_at(&master, user).await)?.is_none() {
             return Ok(());

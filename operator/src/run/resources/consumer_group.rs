@@ -5,7 +5,7 @@
 
 use super::broker_object::{self, Master, Outcome};
 use super::copied;
-use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, invalid};
+use super::lifecycle::{BrokerResource, Condition, NotApplied, Report, Target, invalid};
 use super::lite;
 use super::quota::QuotaWish;
 use super::retention::{self, Applied, RetentionWish};
@@ -82,15 +82,12 @@ impl BrokerResource for ConsumerGroup {
         &stores.consumer_groups
     }
 
-    fn common(&self) -> Common<'_> {
-        Common {
-            name: self.group_name(),
-            deletion_policy: self.spec.deletion_policy,
-            conditions: self
-                .status
-                .as_ref()
-                .map_or(&[], |status| &status.conditions),
-        }
+    fn deletes(&self) -> bool {
+        self.spec.deletion_policy == rmq_operator_api::ObjectDeletionPolicy::Delete
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |it| &it.conditions)
     }
 
     fn parse_name(name: &str) -> Result<GroupName, String> {

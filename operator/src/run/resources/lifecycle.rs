@@ -12,12 +12,12 @@ use crate::run::runtime::control::Reconcile;
 use crate::run::runtime::scope::{Guarded, Stores, Watched};
 use crate::run::runtime::store::Store;
 use crate::teams::Declared;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+pub(super) use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use rmq_admin::AdminClient;
 use rmq_operator_api::keys::FINALIZER_BROKER_OBJECT;
-use rmq_operator_api::{ConditionReason, ObjectDeletionPolicy, RocketMQCluster, TeamGrant};
+use rmq_operator_api::{ConditionReason, RocketMQCluster, TeamGrant};
 use rmq_types::ClusterName;
 use std::collections::HashSet;
 
@@ -27,14 +27,6 @@ pub(crate) type NotApplied = (ConditionReason, String);
 /// For `map_err`, on a spec that cannot be applied.
 pub(crate) fn invalid(why: String) -> NotApplied {
     (ConditionReason::InvalidSpec, why)
-}
-
-/// The fields that all of these kinds have.
-pub(crate) struct Common<'a> {
-    /// The name on the brokers. Of several objects with one name, the oldest manages it.
-    pub(crate) name: &'a str,
-    pub(crate) deletion_policy: ObjectDeletionPolicy,
-    pub(crate) conditions: &'a [Condition],
 }
 
 /// A cluster whose brokers may be written.
@@ -78,14 +70,17 @@ pub(crate) trait BrokerResource: Watched + Declared {
     const KIND: Kind;
     /// What messages call the thing on the brokers.
     const NOUN: &'static str;
-    /// [`Common::name`], validated.
+    /// [`Declared::stored_name`], validated.
     type Name: Send + Sync;
     /// What the kind's status shows besides the [`Outcome`].
     type Details: Send;
 
     fn store(stores: &Stores) -> &Store<Guarded<Self>>;
 
-    fn common(&self) -> Common<'_>;
+    /// Whether deleting the object deletes it on the brokers.
+    fn deletes(&self) -> bool;
+
+    fn conditions(&self) -> &[Condition];
 
     fn parse_name(name: &str) -> Result<Self::Name, String>;
 
@@ -118,37 +113,25 @@ pub(crate) fn by_spec<K: BrokerResource>(object: &Guarded<K>) -> Option<&str> {
 
 impl<K: BrokerResource> Reconcile for K {
     async fn reconcile(&self, context: &Context) -> Result<Action, ReconcileError> {
-        if context
-            .namespace
-            .as_ref()
-            .is_some_and(|it| it != self.home())
-        {
-            return elsewhere(self, context).await;
+        let (home, origin, clusters) = (self.home(), self.origin(), &context.stores.clusters);
+        if context.namespace.as_ref().is_some_and(|it| it != home) {
+            // Another scope or another operator may serve it, so no status is overwritten.
+            if context.options.serves(home, origin) || !self.conditions().is_empty() {
+                return Ok(context.succeeded(self, None));
+            }
+            let why = format!("check spec.clusterNamespace, and that watch.teams has {origin}");
+            return report(self, context, Err((ConditionReason::ClusterNotFound, why))).await;
         }
-        let cluster = context
-            .stores
-            .clusters
-            .named(self.home(), self.cluster_ref().0);
+        let cluster = clusters.named(home, self.cluster_ref().0);
         let cluster = cluster.as_ref().and_then(|it| it.0.as_ref().ok());
         let parts = cluster.map(|cluster| Parts { context, cluster });
-        let may_delete = !self.is_guest()
-            || cluster.is_some_and(|it| {
-                let covers = |it: &TeamGrant| {
-                    K::KIND == Kind::AclPolicy || self.common().name.starts_with(&it.prefix)
-                };
-                it.metadata.deletion_timestamp.is_none()
-                    && teams::grant(it, self.origin()).is_ok_and(covers)
-            });
-        // A team's user is refused with `Retain`, so that edit must not take effect here either.
-        let is_bound = self.is_guest() && K::KIND == Kind::User;
-        let deletes = may_delete
-            && (is_bound || self.common().deletion_policy == ObjectDeletionPolicy::Delete);
-        // An object that was never admitted has nothing to delete.
-        let was_admitted = !self.is_guest()
-            || self
-                .finalizers()
-                .iter()
-                .any(|it| it == FINALIZER_BROKER_OBJECT);
+        let is_policy = K::KIND == Kind::AclPolicy;
+        let covers = |it: &TeamGrant| is_policy || self.stored_name().starts_with(&it.prefix);
+        let owns = cluster.is_some_and(|it| teams::grant(it, origin).is_ok_and(covers));
+        let deletes = self.deletes() && (owns || !self.is_guest());
+        // A team's object that was never admitted has nothing to delete.
+        let is_held = self.finalizers().contains(&FINALIZER_BROKER_OBJECT.into());
+        let was_admitted = is_held || !self.is_guest();
         let hold = |held| context.set_finalizer(K::KIND, self, (FINALIZER_BROKER_OBJECT, held));
         if self.meta().deletion_timestamp.is_none() {
             let admitted = Box::pin(admit(self, parts)).await;
@@ -169,27 +152,6 @@ impl<K: BrokerResource> Reconcile for K {
     }
 }
 
-/// An object of a cluster outside this scope. Another operator may serve it, so no status is overwritten.
-async fn elsewhere<K: BrokerResource>(
-    object: &K,
-    context: &Context,
-) -> Result<Action, ReconcileError> {
-    let (home, origin) = (object.home(), object.origin());
-    if context.options.serves(home, origin) || !object.common().conditions.is_empty() {
-        return Ok(context.succeeded(object, None));
-    }
-    let text = format!(
-        "the operator serves no cluster in {home} for {origin}: check spec.clusterNamespace, or ask the cluster's \
-         owner to add {origin} to watch.teams"
-    );
-    report(
-        object,
-        context,
-        Err((ConditionReason::ClusterNotFound, text)),
-    )
-    .await
-}
-
 /// The object as it may be applied, and where.
 async fn admit<'a, K: BrokerResource>(
     object: &K,
@@ -199,34 +161,16 @@ async fn admit<'a, K: BrokerResource>(
         let text = format!("RocketMQCluster {} does not exist", object.cluster_ref().0);
         return Err((ConditionReason::ClusterNotFound, text));
     };
-    if object.is_guest() {
-        let grant = teams::grant(parts.cluster, object.origin())?;
-        object.confined(grant).map_err(teams::not_granted)?;
-    }
-    if let Some(other) = namesakes(object, parts)
-        .iter()
-        .find(|it| rank(*it) < rank(object))
-    {
-        let (kind, noun) = (K::KIND, K::NOUN);
-        let whose = if other.is_guest() == object.is_guest() {
-            "older"
-        } else {
-            "cluster owner's"
-        };
-        let text = format!(
-            "the {whose} {kind} {} already manages the same {noun}",
-            other.name_any()
-        );
+    let others = namesakes(object, parts);
+    let may_know = !object.is_guest() || teams::is_granted(object, parts.cluster);
+    if let Some(other) = (others.first()).filter(|it| may_know && rank(*it) < rank(object)) {
+        let (kind, noun, origin, other) = (K::KIND, K::NOUN, other.origin(), other.name_any());
+        let text = format!("the {kind} {other} in {origin} already manages the same {noun}");
         return Err((ConditionReason::NameConflict, text));
     }
-    let name = K::parse_name(object.common().name).map_err(invalid)?;
+    let name = K::parse_name(object.stored_name()).map_err(invalid)?;
     let target = Target::new(parts.context, parts.cluster).await?;
-    let object = if object.is_guest() {
-        teams::admit(object, parts).await?
-    } else {
-        object.clone()
-    };
-    Ok((Box::new(object), name, target))
+    Ok((Box::new(teams::admit(object, parts).await?), name, target))
 }
 
 /// Of the objects with one name, the lowest manages it.
@@ -236,12 +180,12 @@ pub(super) fn rank<K: Declared>(object: &K) -> (bool, Option<Time>, Option<Strin
 
 /// Succeeds once the brokers hold nothing that this object should delete.
 async fn delete<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Result<(), NotApplied> {
-    let (common, Parts { context, cluster }) = (object.common(), parts);
-    let owns = broker_object::is_sole_owner(common.conditions.iter(), &namesakes(object, parts));
+    let Parts { context, cluster } = parts;
+    let owns = broker_object::is_sole_owner(object.conditions().iter(), &namesakes(object, parts));
     if owns
         && !broker_object::skips_cleanup(object)
         && cluster.metadata.deletion_timestamp.is_none()
-        && let Ok(name) = K::parse_name(common.name)
+        && let Ok(name) = K::parse_name(object.stored_name())
         && let Ok(cluster_name) = ClusterName::parse(cluster.cluster_name())
     {
         let deleted = object
@@ -253,7 +197,7 @@ async fn delete<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Result<(), N
         if let Some(why) = broker_object::passed_over(context, cluster, &brokers) {
             return Err(broker_object::not_deleted(&why));
         }
-        tracing::info!(kind = %K::KIND, name = common.name, "deleted");
+        tracing::info!(kind = %K::KIND, name = object.stored_name(), "deleted");
     }
     Ok(())
 }
@@ -268,11 +212,7 @@ async fn report<K: BrokerResource>(
         Err((reason, text)) => ((false, reason, text), Outcome::default(), None),
     };
     let again = if verdict.0 { AT_REST } else { BUSY };
-    let ready = broker_object::ready(
-        object.common().conditions,
-        object.meta().generation,
-        verdict,
-    );
+    let ready = broker_object::ready(object.conditions(), object.meta().generation, verdict);
     object
         .write_status(
             context,
@@ -302,7 +242,7 @@ pub(crate) fn in_force<K: BrokerResource>(
     let mut names = HashSet::new();
     let owners = oldest_first
         .into_iter()
-        .filter(|object| names.insert(object.common().name));
+        .filter(|object| names.insert(object.stored_name()));
     owners
         .filter(|object| object.meta().deletion_timestamp.is_none() && selected(object))
         .cloned()
@@ -324,9 +264,7 @@ pub(super) fn objects_in<K: BrokerResource>(
 
 /// The other objects that have the same name on the same cluster. Policies add up, so they have none.
 fn namesakes<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Vec<K> {
-    let name = object.common().name;
-    let mut all = objects_in(parts, parts.namespace(), |it: &K| it.common().name == name);
-    all.extend(teams::named::<K>(parts, name));
+    let mut all = teams::named::<K>(parts, object.stored_name());
     all.retain(|other| K::KIND != Kind::AclPolicy && other.uid() != object.uid());
     all
 }

@@ -2,11 +2,10 @@
 //!
 //! **Invariant:** an object that has lost a name conflict, or is being deleted, is no owner.
 
-use super::lifecycle::{BrokerResource, in_force, rank};
+use super::lifecycle::{BrokerResource, in_force};
 use super::teams::guests;
 use crate::owners::{ObjectNames, OwnersFile};
 use crate::run::cluster::objects::Parts;
-use crate::run::runtime::context::key;
 use kube::ResourceExt as _;
 use rmq_operator_api::{ConsumerGroup, Topic, User};
 
@@ -21,19 +20,11 @@ pub(crate) fn collect(parts: Parts<'_>) -> OwnersFile {
 }
 
 fn of_kind<K: BrokerResource>(parts: Parts<'_>) -> ObjectNames {
-    let (mut of_teams, own) = (guests::<K>(parts, |_| true), in_force::<K>(parts, |_| true));
+    let entry = |it: &K, title: String| (it.stored_name().to_owned(), title);
     // The last entry for a name stays.
-    of_teams.sort_by_cached_key(|it| std::cmp::Reverse(rank(it)));
-    let title = |it: &K| {
-        if it.is_guest() {
-            key(it)
-        } else {
-            it.name_any()
-        }
-    };
-    of_teams
-        .iter()
-        .chain(&own)
-        .map(|it| (it.common().name.to_owned(), title(it)))
+    let of_teams = guests::<K>(parts, |_| true).into_iter().rev();
+    let own = in_force::<K>(parts, |_| true).into_iter();
+    (of_teams.map(|it| entry(&it, format!("{}/{}", it.origin(), it.name_any()))))
+        .chain(own.map(|it| entry(&it, it.name_any())))
         .collect()
 }

@@ -4,232 +4,157 @@
 //! when its users are disabled on every group, so a withdrawal depends on no object of the team.
 
 use super::broker_object::on_every_master;
-use super::lifecycle::{BrokerResource, NotApplied, in_force, objects_in};
+use super::lifecycle::{BrokerResource, NotApplied, in_force, objects_in, rank};
 use super::{acl_policy::ensure_access_control, user::unless_unsupported};
-use crate::run::cluster::objects::Parts;
-use crate::run::runtime::context::key;
-use crate::teams::{Claim, Declared, Ledger, grant_of};
+use crate::run::{cluster::objects::Parts, runtime::context::key};
+use crate::teams::{Declared, Ledger, grant_of, ledger};
 use rmq_admin::{AdminClient, AskError};
-use rmq_operator_api::{
-    ConditionReason, RocketMQCluster, TeamGrant, TeamStatus, User, team_problems,
-};
+use rmq_operator_api::ConditionReason::{NotGranted, Unreachable};
+use rmq_operator_api::{RocketMQCluster, TeamGrant, TeamStatus, User, team_problems};
 use rmq_protocol::body::{QuotaKind, UserInfo};
 use std::{sync::Arc, time::Duration};
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
 
 /// What the operator remembers of one cluster's teams. A restart reads it from the brokers again.
 #[derive(Default)]
 pub(crate) struct Books {
-    reading: Mutex<Reading>,
-    /// Held while a team's part of an ACL is read and replaced.
-    pub(super) acl_edit: Mutex<()>,
-}
-
-#[derive(Default)]
-struct Reading {
     ledger: Ledger,
     due: Option<Instant>,
-    was_ever_complete: bool,
+    was_ever_read: bool,
     failure: Option<String>,
+    /// Held while a team's part of an ACL is read and replaced.
+    pub(super) acl_edit: Arc<Mutex<()>>,
 }
 
-impl Books {
-    pub(super) fn of(parts: Parts<'_>) -> Arc<Self> {
-        Arc::clone(
-            parts
-                .context
-                .teams
-                .lock()
-                .entry(key(parts.cluster))
-                .or_default(),
-        )
+/// The books, with a recent reading of the masters.
+pub(super) async fn books(parts: Parts<'_>) -> OwnedMutexGuard<Books> {
+    let all = &parts.context.teams;
+    let books = Arc::clone(all.lock().entry(key(parts.cluster)).or_default());
+    let mut it = books.lock_owned().await;
+    if it.due.is_some_and(|due| Instant::now() < due) {
+        return it;
     }
-
-    async fn recent(&self, parts: Parts<'_>) -> MutexGuard<'_, Reading> {
-        let mut it = self.reading.lock().await;
-        if it.due.is_none_or(|due| due <= Instant::now()) {
-            let (admin, found) = (&parts.identified_admin().await, &Mutex::new(Vec::new()));
-            let has_users = ensure_access_control(parts).is_ok();
-            let read = |master: String| async move {
-                let claims = holdings(admin, &master, has_users).await?;
-                found.lock().await.extend(claims);
-                Ok(())
-            };
-            let failure = on_every_master(parts, read).await.into_complete().err();
-            let found = std::mem::take(&mut *found.lock().await);
-            it.ledger.read(found, failure.is_none());
-            it.was_ever_complete |= failure.is_none();
-            it.due =
-                Some(Instant::now() + Duration::from_secs(if failure.is_none() { 30 } else { 5 }));
-            it.failure =
-                failure.map(|why| format!("cannot count what the team holds on {why:.200}"));
+    let (admin, found) = (&parts.identified_admin().await, &Mutex::new(Vec::new()));
+    let read = |master: String| async move {
+        let mut found = found.lock().await;
+        for (name, it) in admin.topic_configs_at(&master).await? {
+            let amounts = ledger::of_topic(it.read_queue_nums, it.write_queue_nums);
+            found.push((name, amounts));
         }
-        it
-    }
-}
-
-async fn holdings(admin: &AdminClient, at: &str, has_users: bool) -> Result<Vec<Claim>, AskError> {
-    let mut found = Vec::new();
-    for (name, it) in admin.topic_configs_at(at).await? {
-        found.push(Claim::topic(
-            &name,
-            it.read_queue_nums.max(it.write_queue_nums),
-        ));
-    }
-    for (name, it) in admin.groups_at(at).await? {
-        found.push(Claim::group(&name, it.retry_queue_nums));
-    }
-    if has_users {
-        let quotas = unless_unsupported(admin.quotas_at(at).await)?;
-        for user in admin.users_at(at).await? {
-            let key = (QuotaKind::User, user.username);
-            found.push(Claim::user(&key.1, quotas.get(&key)));
-        }
-    }
-    Ok(found)
-}
-
-pub(super) fn not_granted(why: String) -> NotApplied {
-    (ConditionReason::NotGranted, why)
-}
-
-/// The grant in force for a namespace.
-pub(super) fn grant<'a>(
-    cluster: &'a RocketMQCluster,
-    namespace: &str,
-) -> Result<&'a TeamGrant, NotApplied> {
-    let grant = grant_of(&cluster.spec.teams, namespace).map_err(not_granted)?;
-    let mut accepted = cluster.status.iter().flat_map(|it| &it.teams);
-    if accepted.any(|it| {
-        it.prefix == grant.prefix
-            && !it.withdrawn
-            && it.namespaces.iter().any(|name| name == namespace)
-    }) {
-        return Ok(grant);
-    }
-    let why =
-        "the grant is not in force yet: if this lasts, ask the cluster's owner to check its status";
-    Err(not_granted(why.to_owned()))
-}
-
-/// A team's object as it is to be applied.
-pub(super) async fn admit<K: Declared>(object: &K, parts: Parts<'_>) -> Result<K, NotApplied> {
-    let (grant, books) = (grant(parts.cluster, object.origin())?, Books::of(parts));
-    let mut reading = Box::pin(books.recent(parts)).await;
-    if !reading.was_ever_complete
-        && let Some(claim) = object.confined(grant).map_err(not_granted)?.claim()
-        && !reading.ledger.covers(&claim)
-    {
-        return Err((
-            ConditionReason::Unreachable,
-            reading.failure.clone().unwrap_or_default(),
-        ));
-    }
-    reading.ledger.admit(grant, object).map_err(not_granted)
-}
-
-/// The teams' `selected` objects that keep to their prefixes and are not being deleted.
-pub(crate) fn guests<K: BrokerResource>(parts: Parts<'_>, selected: impl Fn(&K) -> bool) -> Vec<K> {
-    if parts.cluster.spec.teams.is_empty() {
-        return Vec::new();
-    }
-    let cluster = (
-        parts.build().names().cluster().to_owned(),
-        parts.namespace(),
-    );
-    let all = K::store(&parts.context.stores).state();
-    all.iter()
-        .filter_map(|it| it.0.as_ref().ok())
-        .filter(|it| selected(it) && it.is_guest() && it.meta().deletion_timestamp.is_none())
-        .filter(|it| it.cluster_ref() == (cluster.0.as_str(), Some(cluster.1)))
-        .filter_map(|it| it.confined(grant(parts.cluster, it.origin()).ok()?).ok())
-        .collect()
-}
-
-/// The objects with this name in the namespaces of the team that owns the name.
-pub(super) fn named<K: BrokerResource>(parts: Parts<'_>, name: &str) -> Vec<K> {
-    let teams = parts.cluster.spec.teams.iter();
-    let owners = teams
-        .filter(|it| name.starts_with(&it.prefix))
-        .flat_map(|it| &it.namespaces);
-    owners
-        .filter(|it| grant(parts.cluster, it).is_ok_and(|it| name.starts_with(&it.prefix)))
-        .flat_map(|namespace| objects_in(parts, namespace, |it: &K| it.common().name == name))
-        .collect()
-}
-
-/// Accepts new grants, disables the users of withdrawn ones, and returns `status.teams`.
-pub(crate) async fn align(parts: Parts<'_>) -> Vec<TeamStatus> {
-    let (cluster, options) = (parts.cluster, &parts.context.options);
-    let mut before = cluster
-        .status
-        .as_ref()
-        .map(|it| it.teams.clone())
-        .unwrap_or_default();
-    if cluster.is_paused() || !team_problems(cluster).is_empty() {
-        return before;
-    }
-    let mut after = Vec::new();
-    for grant in &cluster.spec.teams {
-        let books = Books::of(parts);
-        let reading = Box::pin(books.recent(parts)).await;
-        let unseen = grant
-            .namespaces
-            .iter()
-            .find(|it| !options.serves(parts.namespace(), it));
-        let unseen = unseen.map(|it| {
-            format!("the operator does not watch {it}: add it to watch.teams in its chart")
-        });
-        after.push(TeamStatus {
-            prefix: grant.prefix.clone(),
-            namespaces: grant.namespaces.clone(),
-            used: reading.ledger.used(grant),
-            withdrawn: false,
-            message: unseen.or_else(|| reading.failure.clone()),
-        });
-        before.retain(|it| {
-            it.prefix != grant.prefix
-                || it
-                    .namespaces
-                    .iter()
-                    .any(|it| !grant.namespaces.contains(it))
-        });
-    }
-    if !before.is_empty() {
-        // A user that a new grant covers goes on working.
-        let mut next = Box::new(cluster.clone());
-        next.status.get_or_insert_default().teams.clone_from(&after);
-        if let Err(why) = Box::pin(withdraw(
-            Parts {
-                cluster: &next,
-                ..parts
-            },
-            &before,
-        ))
-        .await
-        {
-            for mut team in before {
-                team.withdrawn = true;
-                team.message = Some(format!("cannot disable its users on {why:.200}"));
-                after.push(team);
+        let groups = admin.groups_at(&master).await?.into_keys();
+        found.extend(groups.map(|name| (name, ledger::of_group())));
+        if ensure_access_control(parts).is_ok() {
+            let mut quotas = unless_unsupported(admin.quotas_at(&master).await)?;
+            for user in admin.users_at(&master).await? {
+                let quota = quotas.remove(&(QuotaKind::User, user.username.clone()));
+                found.push((user.username, ledger::of_user(quota.unwrap_or_default())));
             }
         }
-    }
-    after
+        Ok(())
+    };
+    let outcome = on_every_master(parts, read).await;
+    let (found, is_complete) = (found.lock().await.split_off(0), outcome.failed.is_empty());
+    it.ledger.read(found, is_complete);
+    it.was_ever_read |= !outcome.applied.is_empty();
+    it.due = Some(Instant::now() + Duration::from_secs(if is_complete { 30 } else { 5 }));
+    it.failure = (outcome.into_complete().err()).map(|it| format!("no figures from {it:.200}"));
+    it
 }
 
-async fn withdraw(parts: Parts<'_>, teams: &[TeamStatus]) -> Result<Vec<String>, String> {
-    let is_meant = &|name: &str| teams.iter().any(|it| name.starts_with(&it.prefix));
-    let selected = |user: &User| is_meant(user.username());
+/// The grant in force for the namespace `name`.
+pub(super) fn grant<'a>(of: &'a RocketMQCluster, name: &str) -> Result<&'a TeamGrant, NotApplied> {
+    let grant = grant_of(&of.spec.teams, name).map_err(|why| (NotGranted, why))?;
+    let mut accepted = of.status.iter().flat_map(|it| &it.teams);
+    if accepted.any(|it| it.prefix == grant.prefix && it.namespaces.iter().any(|it| it == name)) {
+        return Ok(grant);
+    }
+    let why = "the grant is not in force yet: ask the cluster's owner to check its status";
+    Err((NotGranted, why.to_owned()))
+}
+
+/// Whether a team's object keeps to a grant in force, its ceilings apart.
+pub(super) fn is_granted(object: &impl Declared, cluster: &RocketMQCluster) -> bool {
+    grant(cluster, object.origin()).is_ok_and(|it| object.confined(it).is_ok())
+}
+
+/// An object as it is to be applied.
+pub(super) async fn admit<K: Declared>(object: &K, parts: Parts<'_>) -> Result<K, NotApplied> {
+    if !object.is_guest() {
+        return Ok(object.clone());
+    }
+    let grant = grant(parts.cluster, object.origin())?;
+    let mut books = Box::pin(books(parts)).await;
+    if !books.was_ever_read {
+        return Err((Unreachable, books.failure.clone().unwrap_or_default()));
+    }
+    (books.ledger.admit(grant, object)).map_err(|why| (NotGranted, why))
+}
+
+/// The teams' `selected` objects that are granted and not being deleted, the oldest first.
+pub(crate) fn guests<K: BrokerResource>(parts: Parts<'_>, selected: impl Fn(&K) -> bool) -> Vec<K> {
+    let (cluster, store) = (parts.cluster, K::store(&parts.context.stores));
+    let name = cluster.metadata.name.as_deref().unwrap_or_default();
+    let all = (!cluster.spec.teams.is_empty()).then(|| store.state());
+    let all = all.iter().flatten().filter_map(|it| it.0.as_ref().ok());
+    let all = all.filter(|it| selected(it) && it.cluster_ref() == (name, Some(parts.namespace())));
+    let mut all: Vec<K> = all.cloned().collect();
+    all.retain(|it| it.meta().deletion_timestamp.is_none() && is_granted(it, cluster));
+    all.sort_by_cached_key(rank);
+    all
+}
+
+/// The objects with this name in the namespaces of the cluster and of the name's team. The first manages it.
+pub(super) fn named<K: BrokerResource>(parts: Parts<'_>, name: &str) -> Vec<K> {
+    let within = |namespace: &str| objects_in(parts, namespace, |it: &K| it.stored_name() == name);
+    let teams = parts.cluster.status.iter().flat_map(|it| &it.teams);
+    let mut all = within(parts.namespace());
+    for team in teams.filter(|it| name.starts_with(&it.prefix)) {
+        all.extend(team.namespaces.iter().flat_map(|it| within(it)));
+    }
+    all.sort_by_cached_key(rank);
+    all
+}
+
+/// Brings `status.teams` up to date: accepts new grants, and disables the users of withdrawn ones.
+pub(crate) async fn align(parts: Parts<'_>, teams: &mut Vec<TeamStatus>) {
+    let (cluster, options) = (parts.cluster, &parts.context.options);
+    if cluster.is_paused() || !team_problems(cluster).is_empty() {
+        return;
+    }
+    let mut withdrawn = std::mem::take(teams);
+    for grant in &cluster.spec.teams {
+        let books = Box::pin(books(parts)).await;
+        let is_unseen = |it: &&String| !options.serves(parts.namespace(), it);
+        let unseen = grant.namespaces.iter().find(is_unseen);
+        let unseen = unseen.map(|it| format!("cannot see {it}: add it to the chart's watch.teams"));
+        teams.push(TeamStatus {
+            prefix: grant.prefix.clone(),
+            namespaces: grant.namespaces.clone(),
+            used: books.ledger.used(grant),
+            message: unseen.or_else(|| books.failure.clone()),
+        });
+        let stays = |name: &String| grant.namespaces.contains(name);
+        withdrawn.retain(|it| it.prefix != grant.prefix || !it.namespaces.iter().all(stays));
+    }
+    for mut team in withdrawn {
+        if let Err(why) = Box::pin(withdraw(parts, &team.prefix)).await {
+            team.message = Some(format!("withdrawn, but still enabled on {why:.200}"));
+            teams.push(team);
+        }
+    }
+}
+
+async fn withdraw(parts: Parts<'_>, prefix: &str) -> Result<Vec<String>, String> {
+    let selected = |user: &User| user.username().starts_with(prefix);
     let spared = &[in_force(parts, selected), guests(parts, selected)].concat();
     let admin = &parts.identified_admin().await;
     let sweep = |master: String| async move {
         for user in unless_unsupported(admin.users_at(&master).await)? {
-            let name = user.username.as_str();
-            let is_super = user.user_type.as_deref() == Some("Super");
-            if is_meant(name) && !is_super && spared.iter().all(|it| it.username() != name) {
-                disable(admin, &master, name).await?;
+            let is_spared = user.user_type.as_deref() == Some("Super")
+                || spared.iter().any(|it| it.username() == user.username);
+            if user.username.starts_with(prefix) && !is_spared {
+                disable(admin, &master, user).await?;
             }
         }
         Ok(())
@@ -237,11 +162,8 @@ async fn withdraw(parts: Parts<'_>, teams: &[TeamStatus]) -> Result<Vec<String>,
     on_every_master(parts, sweep).await.into_complete()
 }
 
-pub(super) async fn disable(admin: &AdminClient, master: &str, name: &str) -> Result<(), AskError> {
-    let change = UserInfo {
-        username: name.to_owned(),
-        user_status: Some("disable".to_owned()),
-        ..UserInfo::default()
-    };
-    admin.put_user_at(master, &change).await.map(drop)
+pub(super) async fn disable(admin: &AdminClient, at: &str, it: UserInfo) -> Result<(), AskError> {
+    let user_status = Some("disable".to_owned());
+    let disabled = UserInfo { user_status, ..it };
+    admin.put_user_at(at, &disabled).await.map(drop)
 }

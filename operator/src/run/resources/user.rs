@@ -5,7 +5,7 @@
 
 use super::acl_policy::{acl_of, ensure_access_control};
 use super::broker_object::{Outcome, on_every_master};
-use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, in_force, invalid};
+use super::lifecycle::{BrokerResource, Condition, NotApplied, Report, Target, in_force, invalid};
 use super::quota::QuotaWish;
 use super::teams;
 use crate::build::Kind;
@@ -40,15 +40,13 @@ impl BrokerResource for User {
         &stores.users
     }
 
-    fn common(&self) -> Common<'_> {
-        Common {
-            name: self.username(),
-            deletion_policy: self.spec.deletion_policy,
-            conditions: self
-                .status
-                .as_ref()
-                .map_or(&[], |status| &status.conditions),
-        }
+    fn deletes(&self) -> bool {
+        // A team's user is refused with `Retain`.
+        self.is_guest() || self.spec.deletion_policy == ObjectDeletionPolicy::Delete
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |it| &it.conditions)
     }
 
     fn parse_name(name: &str) -> Result<String, String> {
@@ -74,8 +72,11 @@ impl BrokerResource for User {
         let valid_quota = quota.as_ref().ok().and_then(Option::as_ref);
         let outcome = on_every_master(parts, |master| async move {
             admin.put_user_at(&master, info).await?;
-            if self.is_guest() && !is_still_granted(self, parts.context) {
-                return teams::disable(admin, &master, name).await;
+            // A withdrawal may have overtaken this reconcile.
+            let stores = &parts.context.stores;
+            let latest = || stores.cluster(self.home(), &self.spec.cluster);
+            if self.is_guest() && latest().is_some_and(|it| !teams::is_granted(self, &it)) {
+                return teams::disable(admin, &master, info.clone()).await;
             }
             if let Some(acl) = valid_acl {
                 admin.replace_acl_at(&master, name, acl).await?;
@@ -221,24 +222,11 @@ impl<'a> Credentials<'a> {
     }
 
     async fn store(&mut self, user: &User) -> Result<(), SecretError> {
-        let deletes = user.spec.deletion_policy == ObjectDeletionPolicy::Delete;
-        let owner = user.controller_owner_ref(&()).filter(|_| deletes);
+        let owner = user.controller_owner_ref(&()).filter(|_| user.deletes());
         let mut files = self.passwords.files(user);
         files.extend(self.connection.clone());
         self.secret.write(files, owner).await.map(drop)
     }
-}
-
-/// A withdrawal may have overtaken this reconcile.
-fn is_still_granted(user: &User, context: &Context) -> bool {
-    let cluster = context
-        .stores
-        .clusters
-        .named(user.home(), &user.spec.cluster);
-    let grant = cluster
-        .as_ref()
-        .and_then(|it| teams::grant(it.0.as_ref().ok()?, user.origin()).ok());
-    grant.is_some_and(|it| user.confined(it).is_ok())
 }
 
 /// The endpoints and the CA, which pods in another namespace cannot read where the cluster keeps them.
@@ -247,38 +235,21 @@ async fn connection(user: &User, parts: Parts<'_>) -> Result<Files, SecretError>
         return Ok(Files::new());
     }
     let (build, cluster) = (parts.build(), parts.cluster);
-    let of_proxy = cluster
-        .spec
-        .proxy
-        .as_ref()
-        .and_then(|it| it.tls.as_ref()?.secret_ref.clone());
-    let custom = build.security().tls.secret_ref.into_iter().chain(of_proxy);
+    let of_proxy = || cluster.spec.proxy.clone()?.tls?.secret_ref;
+    let custom = [build.security().tls.secret_ref, of_proxy()];
     let mut secrets = vec![build.names().ca_cert_secret()];
-    secrets.extend(custom.map(|it| it.name));
-    let mut cas = Vec::new();
+    secrets.extend(custom.into_iter().flatten().map(|it| it.name));
+    let mut files = Files::from([("nameServer".into(), build.names().name_server_list())]);
     for name in secrets {
-        cas.extend(
-            StoredSecret::read(parts, name)
-                .await?
-                .files()
-                .remove(CA_CERT),
-        );
+        if let Some(ca) = StoredSecret::read(parts, name).await?.files().get(CA_CERT) {
+            (files.entry(CA_CERT.into()).or_default()).extend([ca.trim_end(), "\n"]);
+        }
     }
-    let endpoints = cluster
-        .status
-        .as_ref()
-        .and_then(|it| it.endpoints.clone())
-        .unwrap_or_default();
-    let values = [
-        ("nameServer", Some(build.names().name_server_list())),
-        ("proxyGrpc", endpoints.proxy_grpc),
-        ("proxyRemoting", endpoints.proxy_remoting),
-        (CA_CERT, (!cas.is_empty()).then(|| cas.join("\n"))),
-    ];
-    Ok(values
-        .into_iter()
-        .filter_map(|(key, value)| Some((key.to_owned(), value?)))
-        .collect())
+    if let Some(at) = cluster.status.as_ref().and_then(|it| it.endpoints.clone()) {
+        files.extend(at.proxy_grpc.map(|it| ("proxyGrpc".into(), it)));
+        files.extend(at.proxy_remoting.map(|it| ("proxyRemoting".into(), it)));
+    }
+    Ok(files)
 }
 
 async fn given_password(user: &User, parts: Parts<'_>) -> Result<Option<String>, SecretError> {

@@ -54,7 +54,7 @@ pub(crate) struct Context {
     pub(crate) figures: Figures,
     /// The namespace of this scope's clusters; none for all.
     pub(crate) namespace: Option<String>,
-    pub(crate) teams: Mutex<HashMap<String, Arc<Books>>>,
+    pub(crate) teams: Mutex<HashMap<String, Arc<tokio::sync::Mutex<Books>>>>,
     pub(crate) readers: readers::Memory,
     pub(crate) refused_addresses: Refusals,
     failures: Mutex<HashMap<String, u32>>,

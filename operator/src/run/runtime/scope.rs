@@ -13,7 +13,7 @@ use super::store::{ClusterOf, Store, by_label};
 use super::watch_waits::WatchWaits;
 use crate::run::cluster::preview::PreviewError;
 use crate::run::resources::lifecycle::by_spec;
-use futures::{Stream, StreamExt as _, TryStreamExt as _};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream::BoxStream};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::{
@@ -160,33 +160,24 @@ impl Watches<'_> {
     }
 
     /// One watch serves all teams, however many there are.
-    fn events<K: Watched>(
-        &self,
-    ) -> impl Stream<Item = Result<watcher::Event<K>, watcher::Error>> + Send + use<K> {
+    fn events<K: Watched>(&self) -> BoxStream<'static, watcher::Result<watcher::Event<K>>> {
         use watcher::Event::{Apply, Delete, InitApply};
-        let is_wide = self.namespace.is_some()
-            && !self.teams.is_empty()
-            && matches!(
-                &*K::kind(&()),
-                "Topic" | "ConsumerGroup" | "User" | "AclPolicy"
-            );
-        let api: Api<K> = if is_wide {
-            Api::all(self.client.clone())
-        } else {
-            self.api()
-        };
+        let (config, waits) = (watcher::Config::default(), WatchWaits::new(&K::plural(&())));
+        let of_teams = ["Topic", "ConsumerGroup", "User", "AclPolicy"].contains(&&*K::kind(&()));
+        if !of_teams || self.teams.is_empty() || self.namespace.is_none() {
+            return watcher(self.api::<K>(), config).backoff(waits).boxed();
+        }
         let ours: BTreeSet<_> = self.teams.iter().chain(&self.namespace).cloned().collect();
         let is_ours = move |event: &watcher::Event<K>| {
             std::future::ready(match event {
-                Apply(it) | Delete(it) | InitApply(it) if is_wide => {
+                Apply(it) | Delete(it) | InitApply(it) => {
                     ours.contains(&it.namespace().unwrap_or_default())
                 }
                 _ => true,
             })
         };
-        watcher(api, watcher::Config::default())
-            .backoff(WatchWaits::new(&K::plural(&())))
-            .try_filter(is_ours)
+        let all = watcher(Api::<K>::all(self.client.clone()), config);
+        all.backoff(waits).try_filter(is_ours).boxed()
     }
 
     /// A kind of our own group; a change of an object brings a look at itself.

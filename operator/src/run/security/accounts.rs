@@ -79,7 +79,7 @@ fn unready<K: BrokerResource>(parts: Parts<'_>) -> Option<String> {
         let holds = |ready: &Condition| {
             ready.status == "True" && ready.observed_generation == object.meta().generation
         };
-        !object.common().conditions.iter().any(holds)
+        !object.conditions().iter().any(holds)
     })?;
     Some(format!("{} {}", K::KIND, found.name_any()))
 }

@@ -7,7 +7,9 @@ mod departure;
 mod placement;
 
 use super::broker_object::{self, Outcome};
-use super::lifecycle::{BrokerResource, Common, NotApplied, Report, Target, invalid, objects_in};
+use super::lifecycle::{
+    BrokerResource, Condition, NotApplied, Report, Target, invalid, objects_in,
+};
 use super::lite::{self, ExpiryWish};
 use super::quota::QuotaWish;
 use super::retention::{self, RetentionWish};
@@ -40,15 +42,12 @@ impl BrokerResource for Topic {
         &stores.topics
     }
 
-    fn common(&self) -> Common<'_> {
-        Common {
-            name: self.topic_name(),
-            deletion_policy: self.spec.deletion_policy,
-            conditions: self
-                .status
-                .as_ref()
-                .map_or(&[], |status| &status.conditions),
-        }
+    fn deletes(&self) -> bool {
+        self.spec.deletion_policy == rmq_operator_api::ObjectDeletionPolicy::Delete
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |it| &it.conditions)
     }
 
     fn parse_name(name: &str) -> Result<TopicName, String> {

@@ -24,6 +24,8 @@ metadata:
 spec:
   cluster: chat
   type: Lite
+  # Sessions stay in order through outages and scaling. See docs/operate/scaling.md.
+  keepOrder: true
   # A session is deleted this long after its last message.
   liteTopicExpiry: 12h
 ---

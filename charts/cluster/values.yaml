@@ -13,7 +13,7 @@ labels: {}
 annotations: {}
 
 # Topics to create, by name. Each value is a Topic spec without `cluster` and `topic`, for example
-# `orders: {type: Fifo, writeQueues: 16, readQueues: 16}`.
+# `orders: {type: Fifo, keepOrder: true, writeQueues: 16, readQueues: 16}`.
 topics: {}
 
 # Consumer groups to create, by name. Each value is a ConsumerGroup spec without `cluster` and

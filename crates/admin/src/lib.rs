@@ -47,6 +47,7 @@ mod metadata;
 mod migration;
 mod offset;
 mod order;
+mod order_view;
 mod problem;
 mod progress;
 mod quota;
@@ -116,6 +117,7 @@ pub use migration::{
     CutOverError, GroupMigration, MigrationRoute, MigrationView, OldConsumer, OldConsumers,
 };
 pub use offset::{ResetOutcome, ResetTo};
+pub use order_view::order_wait;
 pub use problem::{Fault, Problem, ends_by_itself};
 pub use progress::{BrokerProgress, GroupProgress, Members, QueueProgress};
 pub use quota::{ListedQuota, QuotaChange, QuotaOutcome, Quotas};

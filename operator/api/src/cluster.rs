@@ -105,9 +105,6 @@ use std::collections::BTreeMap;
          (!has(self.clusterName) || self.clusterName == oldSelf.clusterName)"
     ).message("clusterName is immutable"),
     validation = Rule::new(
-        "self.scaleIn.policy == 'Force' || self.brokers.groups >= oldSelf.brokers.groups - 1"
-    ).message(crate::rules::SHRINK_BY_ONE),
-    validation = Rule::new(
         "!has(self.imageCatalogRef) || !has(self.image) || \
          !(has(self.image.repository) || has(self.image.tag) || has(self.image.digest))"
     ).message(crate::rules::IMAGE_OR_CATALOG),

@@ -52,6 +52,8 @@ pub const ANNOTATION_ALLOW_DELETION: &str = "rocketmq.rs/allow-deletion";
 pub const ANNOTATION_ALLOW_RETENTION: &str = "rocketmq.rs/allow-retention";
 /// Annotation of the cluster: the URLs of archives whose retained history may become unreadable.
 pub const ANNOTATION_GIVE_UP_ARCHIVE: &str = "rocketmq.rs/give-up-archive";
+/// Annotation of a Topic: the version of its list of queues, whose change may pause remoting producers.
+pub const ANNOTATION_ALLOW_PAUSE: &str = "rocketmq.rs/allow-pause";
 /// Annotation of a Topic: confirms a shorter expiry of its lite topics by repeating it.
 pub const ANNOTATION_ALLOW_LITE_TOPIC_EXPIRY: &str = "rocketmq.rs/allow-lite-topic-expiry";
 /// Annotation of a Topic or ConsumerGroup: `true` lets it go although brokers still have what it means.

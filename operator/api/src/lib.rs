@@ -135,7 +135,7 @@ pub use suggest::nearest;
 pub use team::{TeamGrant, TeamStatus, team_problems};
 pub use topic::{
     LeavingGroup, ManagedMode, ManagedSetting, ObjectDeletionPolicy, StoredStatus, Topic,
-    TopicPermission, TopicSpec, TopicStatus, TopicType,
+    TopicOrderStatus, TopicPermission, TopicSpec, TopicStatus, TopicType,
 };
 pub use user::{PasswordSecretRef, User, UserSpec, UserStatus, UserType};
 pub use validate::{

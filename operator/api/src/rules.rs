@@ -72,10 +72,6 @@ pub const LISTENER_CHANGE: &str = "\
     wait until the pods have stopped";
 /// `networkPolicy.allowFrom[]`.
 pub const ONE_PEER: &str = "set either cidr or labels (namespaces, pods), but not both";
-/// `brokers.groups`.
-pub const SHRINK_BY_ONE: &str = "\
-    brokers.groups can only decrease by one at a time, because each group is drained first \
-    (unless scaleIn.policy is Force)";
 /// `scaleIn`.
 pub const SCALE_IN_TIMEOUT: &str = "scaleIn.timeout must be at least 1m";
 /// `updateStrategy.canary`.

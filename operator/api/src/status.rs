@@ -64,7 +64,7 @@ pub struct RocketMQClusterStatus {
     /// Number of failovers caused by the loss of a master, summed over the existing groups.
     #[serde(default)]
     pub failover_count: i64,
-    /// Label selector of the broker pods, for autoscalers.
+    /// Label selector of the masters, one pod for each broker group, for autoscalers.
     pub selector: Option<String>,
     /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -98,6 +98,12 @@ pub struct TopicSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128), inner(range(min = 0, max = 127)))]
     pub groups: Vec<i32>,
+    /// Gives the topic a fixed list of queues, so that outages and scaling reorder no key. New broker
+    /// groups then join it only through `groups`. If omitted, the brokers' setting stays.
+    pub keep_order: Option<bool>,
+    /// Lets every change of the fixed list refuse remoting producers for up to 35 s. Otherwise each
+    /// such change waits for the annotation `rocketmq.rs/allow-pause`.
+    pub allow_pause: Option<bool>,
     /// How long messages can be read, such as `36h` or `400d`. More than the log's retention needs
     /// `archive` on the cluster; less hides messages and frees no space on the volumes. Shortening it
     /// waits for the annotation `rocketmq.rs/allow-retention`. If omitted, the cluster's default applies.
@@ -216,6 +222,8 @@ pub struct TopicStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     pub shrinking: Vec<LeavingGroup>,
+    /// The fixed list of queues, and how far its change is. Present with `keepOrder`.
+    pub order: Option<TopicOrderStatus>,
     /// What the brokers hold. Present if the topic or the cluster's `archive` has a `retention`, and
     /// every broker group reports.
     pub stored: Option<StoredStatus>,
@@ -233,6 +241,22 @@ pub struct TopicStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The fixed list of queues of a topic.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TopicOrderStatus {
+    /// `Fixing`, `Stable`, `Waiting`, `Closing` or `Draining`.
+    pub phase: String,
+    /// Version of the list, which every change raises.
+    pub version: i64,
+    /// Names of the broker groups in the list.
+    pub brokers: Vec<String>,
+    /// Consumer groups that still read the old part.
+    pub blocked_by: Vec<String>,
+    /// Whether the topic has remoting producers, which a change would pause.
+    pub remoting_producers: bool,
 }
 
 /// What the brokers hold of a topic.

@@ -108,10 +108,6 @@
 - says: there are at most 128 groups
   spec: {version: 0.1.0, brokers: {groups: 129}}
   message: spec.brokers.groups
-- says: groups shrink by one at a time
-  was: {version: 0.1.0, brokers: {groups: 4}}
-  spec: {version: 0.1.0, brokers: {groups: 2}}
-  message: groups can only decrease by one at a time
 - says: running replicas get no load balancers
   was: {version: 0.1.0, brokers: {replicasPerGroup: 1}}
   spec: {version: 0.1.0, brokers: {replicasPerGroup: 1}, listeners: [{name: a, type: LoadBalancer}]}

@@ -22,6 +22,8 @@ const EXPENDABLE: [(HoldingKind, Expendable); 4] = [
 pub struct Backlog {
     /// What is waited for, and how to give it up; none if nothing is.
     pub waiting_for: Option<String>,
+    /// It is a fixed list of queues, whose keys could not be sent without the group. Even `Force` waits for that.
+    pub keeps_order: bool,
     /// The messages among that which could be counted.
     pub remaining: i64,
     /// The consumer group with the most.
@@ -50,7 +52,7 @@ impl Backlog {
             remaining,
             slowest_group,
             newest_at: holdings.newest_at.map(Timestamp::from_millis),
-            retention_hours: 0,
+            ..Self::default()
         }
     }
 

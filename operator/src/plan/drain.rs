@@ -87,7 +87,8 @@ fn may_be_given_up(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> bool {
 
 /// Whether nothing is left in it that somebody waits for; the text says what is.
 fn drained(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> Result<(), String> {
-    if may_be_given_up(draft, index, seen) {
+    let keeps_order = matches!(&seen.backlog, Some(Answer::Known(it)) if it.keeps_order);
+    if may_be_given_up(draft, index, seen) && !keeps_order {
         return Ok(());
     }
     if draft.desired.hibernated {

@@ -31,6 +31,7 @@ pub(crate) use resources::lite::ExpiryWish;
 pub use resources::lite::{check_binding, lite_topic_expiry};
 pub(crate) use resources::quota::{QuotaTables, QuotaWish, user_quota};
 pub(crate) use resources::retention::{Applied, RetentionWish};
+pub(crate) use resources::topic::order::{Host, Order};
 pub(crate) use resources::topic::wanted as wanted_topic;
 pub use runtime::guarded::Guarded;
 pub use runtime::health::OperatorProbe;

@@ -28,6 +28,7 @@ mod quota;
 mod replication;
 mod retention;
 mod route;
+mod scale;
 mod scope;
 mod search;
 mod send;

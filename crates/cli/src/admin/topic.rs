@@ -35,6 +35,8 @@ pub(super) enum TopicVerb {
     Create(CreateArgs),
     /// Change the given settings of a topic and keep the others
     Alter(AlterArgs),
+    /// Show or change the fixed list of queues of a topic, keeping the order of its messages
+    Scale(super::scale::ScaleArgs),
     /// Delete a topic with its messages and its route
     Delete(DeleteArgs),
     /// Show which brokers host a topic, and their queue counts
@@ -84,7 +86,7 @@ pub(super) struct CreateArgs {
     /// How long after its last message a lite topic is deleted, from 1m to 30d [default: never]
     #[arg(long, value_name = "DURATION|never", requires = "lite")]
     lite_expiry: Option<LiteExpiry>,
-    /// Topic attribute, such as message.type=FIFO; can be repeated
+    /// Topic attribute, such as message.type=FIFO or keep.order=true; can be repeated
     #[arg(short = 'a', long = "attribute", value_name = "NAME=VALUE", value_parser = pair)]
     attributes: Vec<(String, String)>,
 }
@@ -177,7 +179,7 @@ pub(super) fn show_perm(perm: i32) -> String {
 }
 
 /// What a new topic may have; altering may also take all queues away.
-fn queue_count() -> RangedU64ValueParser<u32> {
+pub(super) fn queue_count() -> RangedU64ValueParser<u32> {
     RangedU64ValueParser::new().range(1..=u64::from(limits::QUEUES_MAX))
 }
 
@@ -197,6 +199,7 @@ pub(super) async fn run(admin: &AdminClient, verb: &TopicVerb, out: Output) -> a
         TopicVerb::List(args) => list(admin, args, out).await,
         TopicVerb::Create(args) => create(admin, args, out).await,
         TopicVerb::Alter(args) => alter(admin, args, out).await,
+        TopicVerb::Scale(args) => super::scale::run(admin, args, out).await,
         TopicVerb::Delete(it) => {
             delete(admin, &it.topic, it.cluster.as_ref(), &it.deletion, out).await
         }

@@ -6,8 +6,8 @@ use super::{Server, admin};
 use crate::operator;
 use crate::say::say;
 use rmq_operator::run::{ObjectChange, Preview, preview};
-use rmq_operator_api::RocketMQCluster;
 use rmq_operator_api::keys::ANNOTATION_GIVE_UP_ARCHIVE;
+use rmq_operator_api::{RocketMQCluster, Topic};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -27,6 +27,7 @@ pub(super) async fn show(
     context: Option<&str>,
     args: &PlanArgs,
 ) -> anyhow::Result<String> {
+    let mut topics = Vec::new();
     let manifest = match &args.file {
         None => None,
         Some(path) => {
@@ -35,9 +36,12 @@ pub(super) async fn show(
                 manifest.topics.len() + manifest.consumer_groups.len() + manifest.others.len();
             if others > 0 {
                 say!(
-                    "note: the plan covers the RocketMQCluster, not the {others} other objects in \
-                     the file"
+                    "note: of the {others} other objects in the file, the plan covers only the \
+                     queues of topics with keepOrder"
                 );
+            }
+            for topic in &manifest.topics {
+                topics.extend(dry_run(topic, &manifest.cluster));
             }
             Some(manifest.cluster)
         }
@@ -70,7 +74,22 @@ pub(super) async fn show(
             },
         );
     }
+    for words in &topics {
+        let words: Vec<_> = words.iter().map(String::as_str).collect();
+        let said = admin::output(&server, context, &name, &words).await;
+        sections.push(said.unwrap_or_else(|error| format!("no preview of a topic: {error:#}")));
+    }
     Ok(sections.join("\n\n"))
+}
+
+/// The command that previews the change of a topic's fixed list.
+fn dry_run(topic: &Topic, cluster: &RocketMQCluster) -> Option<Vec<String>> {
+    let broker = |at: &i32| format!("--brokers={}", cluster.spec.brokers.broker_name(*at));
+    let mut words = ["topic", "scale", "--dry-run"].map(str::to_owned).to_vec();
+    words.push(format!("--queues={}", topic.spec.write_queues));
+    words.extend(topic.spec.groups.iter().map(broker));
+    words.extend(["--", topic.topic_name()].map(str::to_owned));
+    topic.spec.keep_order?.then_some(words)
 }
 
 /// Where `kubectl apply` would put a manifest: its own namespace wins over that of the context, and must be the
@@ -127,6 +146,7 @@ fn text(preview: &Preview) -> String {
              annotation {ANNOTATION_GIVE_UP_ARCHIVE}={url}"
         )
     }));
+    lines.extend(preview.order.iter().map(|note| format!("topic   {note}")));
     if lines.is_empty() {
         return "no changes".to_owned();
     }

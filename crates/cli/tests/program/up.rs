@@ -6,6 +6,7 @@ mod limits;
 mod lite;
 mod manifests;
 mod recovery;
+mod scaling;
 mod security;
 
 use crate::cluster::QUICKSTART;

@@ -92,6 +92,17 @@ pub(super) async fn consumers(cx: &Context, topic: &str) -> Option<Vec<Value>> {
     Some(consumers.collect())
 }
 
+/// The fixed list of queues, if the topic has one.
+async fn order(cx: &Context, topic: &Topic) -> Option<Value> {
+    rmq_protocol::order::is_kept(&topic.config.attributes).then_some(())?;
+    let mut status = match cx.admin().order_status(&topic.name).await {
+        Ok(status) => status?,
+        Err(error) => return Some(json!({ "status": null, "problem": error.to_string() })),
+    };
+    status.blockers.retain(|it| cx.may_see_group(&it.group));
+    Some(json!({ "status": status, "problem": null }))
+}
+
 pub(super) async fn show(cx: Context) -> Result<View> {
     let name = cx.topic()?;
     let (topic, retention, usage) = tokio::join!(
@@ -101,6 +112,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
     );
     let (topic, name) = (topic?, name.as_str());
     let lite = lite::summary(&cx, &topic).await?;
+    let order = order(&cx, &topic).await;
     let groups = consumers(&cx, name).await;
     let inventory = cx.monitor().inventory().await.ok();
     let queues = topic.queues().take(ROWS_MAX).map(|status| {
@@ -120,6 +132,7 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         "settings": topic.settings(),
         "retention": retention,
         "lite": lite,
+        "order": order,
         "usage": usage,
         "messages": topic.messages_from(0),
         "rate": inventory.and_then(|inventory| inventory.topics.get(name)?.activity.rate),

@@ -1,6 +1,7 @@
 //! Creating, editing and deleting a topic.
 
 use rmq_admin::{LiteExpiry, Part, Remains, Target, TopicChange, TopicOutcome, TopicSettings};
+use rmq_protocol::order::is_kept;
 use rmq_types::{TopicName, limits::QUEUES_MAX};
 use serde_json::json;
 
@@ -9,7 +10,7 @@ use super::{
     retention,
     topic::{Topic, consumers},
 };
-use crate::frame::{Context, Error, Plan, Result};
+use crate::frame::{CommandLine, Context, Error, Plan, Result};
 
 pub(super) async fn create(cx: Context) -> Result<Plan> {
     let queues = queue_count(&cx, "queues")?.unwrap_or(8);
@@ -124,6 +125,21 @@ pub(super) async fn edit(cx: Context) -> Result<Plan> {
     if changes.is_empty() {
         return Ok(plan);
     }
+    match (change.write_queues, change.read_queues, change.perm) {
+        (Some(count), None, None) if is_kept(&topic.config.attributes) => {
+            scale(cx, plan, name, count).await
+        }
+        _ => alter(cx, plan, (name, change), &hidden),
+    }
+}
+
+fn alter(
+    cx: Context,
+    plan: Plan,
+    edit: (TopicName, TopicChange),
+    hidden: &Remains,
+) -> Result<Plan> {
+    let (scope, (name, change)) = (retention::scope(&cx, &edit.0), edit);
     let command = command(&cx, "topic alter", name.as_str())
         .optional("--write-queues", change.write_queues)
         .optional("--read-queues", change.read_queues)
@@ -142,6 +158,21 @@ pub(super) async fn edit(cx: Context) -> Result<Plan> {
             }
         }
         Ok(applied.outcome())
+    }))
+}
+
+/// Changes the write queues of a topic that keeps its order. The topic's name confirms the pause.
+async fn scale(cx: Context, plan: Plan, name: TopicName, queues: u32) -> Result<Plan> {
+    let status = cx.admin().order_status(&name).await;
+    let status = status.map_err(Error::unavailable)?.unwrap_or_default();
+    let mut wanted = status.target().clone();
+    wanted.values_mut().for_each(|count| *count = queues);
+    let command = CommandLine::new("topic scale").arg(name.as_str());
+    let plan = plan.command(command.option("--queues", queues).flag("--yes", true));
+    Ok(plan.ask_for_name().apply(async move {
+        let asked = cx.admin().change_order(&name, &wanted, true).await;
+        asked.map_err(Error::unavailable)?;
+        Ok(Applied::default().outcome())
     }))
 }
 

@@ -38,8 +38,7 @@ use std::collections::BTreeMap;
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct BrokersSpec {
-    /// Number of broker groups. It can decrease by only one at a time, because each group is
-    /// drained before it is removed.
+    /// Number of broker groups. When it decreases, the last groups are drained and then removed.
     #[serde(default = "defaults::broker_groups")]
     #[schemars(range(min = 1, max = 128))]
     pub groups: i32,

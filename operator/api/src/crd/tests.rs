@@ -211,10 +211,9 @@ fn the_name_prefix_cannot_change() {
 }
 
 #[test]
-fn groups_grow_freely_and_shrink_by_one() {
+fn an_autoscaler_may_ask_for_any_number_of_groups() {
     assert_eq!(update("brokers: {groups: 2}", "brokers: {groups: 9}"), "ok");
-    assert_eq!(update("brokers: {groups: 3}", "brokers: {groups: 2}"), "ok");
-    assert!(update("brokers: {groups: 3}", "brokers: {groups: 1}").contains("by one at a time"));
+    assert_eq!(update("brokers: {groups: 9}", "brokers: {groups: 2}"), "ok");
 }
 
 #[test]

@@ -5,7 +5,6 @@
 use super::Findings;
 use crate::cluster::RocketMQCluster;
 use crate::cluster::listener::ListenerType;
-use crate::cluster::policy::ScaleInPolicy;
 use crate::problem::{Field, Problem, Reason};
 use crate::rules;
 
@@ -48,10 +47,6 @@ pub fn validate_change(old: &RocketMQCluster, new: &RocketMQCluster) -> Vec<Prob
     }
     if old.spec.name_server.port != new.spec.name_server.port && !old.spec.operation.hibernated {
         found.rule("nameServer.port", rules::NAME_SERVER_PORT_CHANGE);
-    }
-    if is.groups < was.groups - 1 && new.spec.scale_in.policy != ScaleInPolicy::Force {
-        let says = rules::SHRINK_BY_ONE;
-        found.add(Field::BrokerGroups, Reason::Rule { says });
     }
     let shrunk = (0..was.groups.min(is.groups))
         .any(|group| is.storage_size(group).bytes() < was.storage_size(group).bytes());
@@ -150,7 +145,6 @@ mod tests {
                 "spec.clusterName",
                 "spec.brokers.namePrefix",
                 "spec.brokers.storage.class",
-                "spec.brokers.groups",
                 "spec.brokers.storage.size"
             ]
         );
@@ -177,12 +171,6 @@ mod tests {
         let new = "brokers: {groupOverrides: [{groups: [1], storageSize: 30Gi}]}";
         assert!(problems(old, new)[0].contains("may only grow"));
         assert!(problems(new, old).is_empty());
-    }
-
-    #[test]
-    fn force_lifts_the_rule_of_one_group_at_a_time() {
-        let new = "scaleIn: {policy: Force}, brokers: {groups: 1}";
-        assert!(problems("brokers: {groups: 4}", new).is_empty());
     }
 
     #[test]

@@ -5,12 +5,13 @@
 
 use super::{LocalCluster, holdings};
 use crate::run::{
-    Applied, ExpiryWish, QuotaTables, QuotaWish, RetentionWish, copied, dead_letters, wanted_group,
-    wanted_topic,
+    Applied, ExpiryWish, Host, Order, QuotaTables, QuotaWish, RetentionWish, copied, dead_letters,
+    wanted_group, wanted_topic,
 };
 use rmq_admin::{AdminClient, TargetError};
 use rmq_operator_api::{ConsumerGroup, ManagedMode, Topic, User, UserQuota};
 use rmq_types::TopicName;
+use std::collections::BTreeMap;
 use std::error::Error;
 
 type Failure = Box<dyn Error + Send + Sync>;
@@ -28,16 +29,34 @@ impl LocalCluster {
             return Ok(failures);
         }
         let (admin, views) = (self.admin(), self.views().await?);
+        let master = |group: &String| views.statuses.get(group)?.current_master.clone();
+        let host = |(index, broker): (i32, String)| Host {
+            index,
+            address: master(&broker).map(|it| it.address),
+            broker,
+            leaves: false,
+        };
+        let hosts: Vec<Host> = (0..).zip(self.plan.groups()).map(host).collect();
+        let mut lists = BTreeMap::new();
+        for (name, topic) in topics {
+            if let Some(order) = Box::pin(Order::align((&admin, name, topic, &hosts))).await {
+                let is_new = order.status.is_none() && !order.homes.is_empty();
+                let wait = order.wait.filter(|_| !is_new);
+                failures.extend(wait.map(|why| format!("topic {name}: {why}")));
+                lists.insert(name.as_str(), order.homes);
+            }
+        }
         for (index, group) in (0..).zip(self.plan.groups()) {
-            let status = views.statuses.get(&group);
-            let Some(master) = status.and_then(|status| status.current_master.as_ref()) else {
+            let Some(master) = master(&group) else {
                 failures.push(format!(
                     "{group} has no master, so topics and consumer groups were not applied to it"
                 ));
                 continue;
             };
-            let is_meant =
-                |topic: &Topic| topic.spec.groups.is_empty() || topic.spec.groups.contains(&index);
+            let is_meant = |topic: &Topic| match lists.get(topic.topic_name()) {
+                Some(list) => list.contains_key(&group),
+                None => topic.spec.groups.is_empty() || topic.spec.groups.contains(&index),
+            };
             for (name, topic) in topics.iter().filter(|(_, topic)| is_meant(topic)) {
                 if let Err(error) =
                     Box::pin(put_topic(&admin, (&group, &master.address), name, topic)).await

@@ -197,10 +197,7 @@ proptest! {
         };
         for turn in turns {
             match turn {
-                Turn::Groups(groups) => {
-                    // Admission lets groups shrink by one.
-                    life.groups = groups.max(life.groups - 1);
-                }
+                Turn::Groups(groups) => life.groups = groups,
                 Turn::NameServers(count) => life.name_servers = count,
                 Turn::Template(t) => life.world.template = format!("t{t}"),
                 Turn::BadTemplate(t) => life.world.bad_template = Some(format!("t{t}")),

@@ -7,10 +7,11 @@ use super::ask::{BrokerToAsk, number, twice};
 use super::readers;
 use crate::observe::{Answer, Backlog, GroupSeen, Observed};
 use crate::run::cluster::objects::Parts;
-use rmq_admin::{AdminClient, AskError, Part};
+use rmq_admin::{AdminClient, AskError, Part, order_wait};
 use rmq_operator_api::{Expendable, ScaleInPolicy};
 use rmq_protocol::body::{HoldingKind, Holdings, OtherReaders};
-use rmq_types::{Clock as _, SystemClock};
+use rmq_protocol::order::is_kept;
+use rmq_types::{Clock as _, SystemClock, TopicName};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Adds their backlog to the groups that are drained. Consumers are the master's: a group without one gets none.
@@ -70,7 +71,27 @@ async fn backlog(
             backlog = Backlog::of(&outliving_the_log(holdings), give_up);
         }
     }
+    if let Some(why) = Box::pin(needed_for_order(admin, address)).await? {
+        (backlog.waiting_for, backlog.keeps_order) = (Some(why), true);
+    }
     Ok((backlog, has_messages))
+}
+
+/// Why a fixed list of queues still needs the group. Closing a group diverts none of its keys.
+async fn needed_for_order(admin: &AdminClient, address: &str) -> Result<Option<String>, AskError> {
+    for (name, config) in admin.topic_configs_at(address).await? {
+        let (true, Ok(name)) = (is_kept(&config.attributes), TopicName::parse(&name)) else {
+            continue;
+        };
+        let why = match admin.order_status(&name).await {
+            Ok(status) if let Some(why) = status.as_ref().and_then(order_wait) => why,
+            Ok(_) if config.write_queue_nums == 0 => continue,
+            Ok(_) => "it lists this group; see its Topic, or use `admin topic scale`".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        return Ok(Some(format!("topic {name} keeps its order: {why}")));
+    }
+    Ok(None)
 }
 
 /// A broker never deletes its last log file, so it lists the messages in there even after their retention.

@@ -12,6 +12,7 @@ use crate::build::{GroupFacts, Kind, Object, network};
 use crate::config_files::merged;
 use crate::observe::{Observed, PodSeen};
 use crate::plan;
+use crate::run::resources::{lifecycle::in_force, topic::order};
 use crate::run::runtime::context::Context;
 use crate::run::runtime::metrics::Metrics;
 use crate::run::runtime::options::OperatorOptions;
@@ -22,7 +23,9 @@ use kube::{Client, Resource as _, ResourceExt as _};
 use rmq_operator_api::keys::{
     ANNOTATION_ALLOW_RETENTION, ANNOTATION_GIVE_UP_ARCHIVE, ANNOTATION_RESTART, LABEL_GROUP,
 };
-use rmq_operator_api::{BrokerGroupStatus, MemberRole, Problem, RocketMQCluster, validate_change};
+use rmq_operator_api::{
+    BrokerGroupStatus, MemberRole, Problem, RocketMQCluster, Topic, validate_change,
+};
 use rmq_types::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,6 +66,8 @@ pub struct Preview {
     pub restarts: Vec<String>,
     /// Groups that would be emptied and removed.
     pub removed: Vec<String>,
+    /// What a scaling means for the order of messages, a line for each topic.
+    pub order: Vec<String>,
     /// The archives that groups would lose access to, by broker name. Nothing is applied while those retain history.
     pub abandoned_archives: BTreeMap<String, String>,
 }
@@ -270,6 +275,12 @@ fn look(parts: Parts<'_>, old: Option<&RocketMQCluster>) -> Preview {
         let abandoned = super::archive_change::abandoned(parts).into_iter();
         let named = abandoned.map(|(index, url)| (names.broker_name(index), url));
         preview.abandoned_archives = named.collect();
+        let is_scaled = parts.cluster.spec.brokers.groups != old.spec.brokers.groups;
+        for topic in in_force::<Topic>(parts, |_| is_scaled) {
+            if let Some(note) = order::advice(&topic, &preview.removed) {
+                preview.order.push(format!("{}: {note}", topic.name_any()));
+            }
+        }
     }
     preview
 }

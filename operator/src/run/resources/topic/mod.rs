@@ -4,6 +4,7 @@
 //! only with `managed: Full`, and its messages go only with `deletionPolicy: Delete`.
 
 mod departure;
+pub(crate) mod order;
 mod placement;
 
 use super::broker_object::{self, Outcome};
@@ -21,9 +22,11 @@ use crate::run::runtime::scope::{Guarded, Stores};
 use crate::run::runtime::store::Store;
 use kube::ResourceExt as _;
 use rmq_operator_api::{
-    LeavingGroup, ManagedMode, ManagedSetting, RocketMQCluster, StoredStatus, Topic, TopicStatus,
+    LeavingGroup, ManagedMode, ManagedSetting, RocketMQCluster, StoredStatus, Topic,
+    TopicOrderStatus, TopicStatus,
 };
 use rmq_protocol::body::TopicConfig;
+use rmq_protocol::order::{ATTRIBUTE as KEEP_ORDER, is_kept};
 use rmq_protocol::retention::ATTRIBUTE;
 use rmq_types::{ClusterName, TopicName};
 use std::collections::BTreeSet;
@@ -105,9 +108,14 @@ impl BrokerResource for Topic {
         let details = report.details.unwrap_or_else(|| Details {
             leaving: old.leaving.clone(),
             shrinking: old.shrinking.clone(),
+            order: old.order.clone(),
             stored: None,
             lite_topics: None,
         });
+        let mut ready = report.ready;
+        if let Some(advice) = order::advice(self, &[]) {
+            ready.message = format!("{}; {advice}", ready.message);
+        }
         let status = TopicStatus {
             managed_settings: report.outcome.managed(&old.managed_settings, &set),
             observed_generation: self.metadata.generation,
@@ -116,9 +124,10 @@ impl BrokerResource for Topic {
             applied: report.outcome.applied,
             leaving: details.leaving,
             shrinking: details.shrinking,
+            order: details.order,
             stored: details.stored,
             lite_topics: details.lite_topics,
-            conditions: vec![report.ready],
+            conditions: vec![ready],
         };
         let besides_figures = TopicStatus {
             stored: retention::besides_figures(status.stored.as_ref(), old.stored.as_ref()),
@@ -173,6 +182,7 @@ fn of_placed(
 pub(crate) struct Details {
     leaving: Vec<LeavingGroup>,
     shrinking: Vec<LeavingGroup>,
+    order: Option<TopicOrderStatus>,
     stored: Option<StoredStatus>,
     lite_topics: Option<i64>,
 }
@@ -186,7 +196,17 @@ pub(crate) fn wanted(topic: &Topic, has: Option<&TopicConfig>) -> TopicConfig {
         .cloned()
         .unwrap_or_else(|| TopicConfig::named(topic.topic_name()));
     wanted.read_queue_nums = topic.spec.read_queues;
-    wanted.write_queue_nums = topic.spec.write_queues;
+    if is_kept(&wanted.attributes) {
+        // The brokers set the write queues from the list.
+        wanted.read_queue_nums = wanted.read_queue_nums.max(wanted.write_queue_nums);
+    } else {
+        wanted.write_queue_nums = topic.spec.write_queues;
+    }
+    if topic.spec.keep_order == Some(true) {
+        wanted
+            .attributes
+            .insert(KEEP_ORDER.to_owned(), "true".to_owned());
+    }
     wanted.perm = topic.spec.permission.bits();
     let kind = topic.spec.kind.attribute();
     // Java writes nothing for plain messages; both mean the same.

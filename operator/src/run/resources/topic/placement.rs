@@ -4,6 +4,7 @@
 //! topic's consumer groups have a place at its beginning there. Every step is read off the brokers, so that an
 //! operator may end between any two.
 
+use super::order::{self, Order};
 use super::{Details, Looked};
 use crate::run::cluster::objects::Parts;
 use crate::run::resources::broker_object::{self, Master, Outcome};
@@ -12,12 +13,14 @@ use crate::run::resources::lite::{self, ExpiryWish};
 use crate::run::resources::quota::{QuotaTables, QuotaWish};
 use crate::run::resources::retention::{self, Applied, RetentionWish};
 use crate::run::runtime::context::Context;
+use futures::future::join_all;
 use rmq_admin::{AdminClient, AskError, Groups};
 use rmq_operator_api::{
     LeavingGroup, ManagedMode, RocketMQCluster, ScaleInSpec, StoredStatus, Topic, TopicType,
 };
 use rmq_protocol::body::{PERM_WRITE, TopicConfig};
 use rmq_protocol::lite::Binding;
+use rmq_protocol::order::is_kept;
 use rmq_types::{GroupName, QueueOffset, TopicName, system};
 
 /// One topic, and who asks its brokers.
@@ -62,28 +65,22 @@ impl Placement<'_> {
             let text = format!("the cluster has no group {index}");
             outcome.failed.push(text);
         }
+        let parts = Parts { context, cluster };
+        let (places, order) = Box::pin(self.places(parts)).await;
         let (mut homes, mut others, mut takes_sends) = (Vec::new(), Vec::new(), false);
-        for (index, master) in (0..).zip(broker_object::masters(context, cluster)) {
-            if meant.is_empty() || meant.contains(&index) {
-                let group = Parts { context, cluster }.group(index);
+        for (index, place) in (0..).zip(places) {
+            let is_listed = order
+                .as_ref()
+                .map(|it| it.homes.contains_key(&place.broker));
+            if is_listed.unwrap_or(meant.is_empty() || meant.contains(&index)) {
+                let group = parts.group(index);
                 takes_sends |= group.is_some_and(|it| it.status.is_some_and(|it| it.writable));
-                homes.push(self.place(master).await);
+                homes.push(place);
             } else {
-                others.push(self.place(master).await);
+                others.push(place);
             }
         }
-        let mut readers = Readers::default();
-        if found(&homes).any(|home| self.is_new(home) || self.shrinks(home))
-            || found(&others).any(|other| other.config.is_some())
-        {
-            for place in homes.iter().chain(&others) {
-                self.add_readers(place, &mut readers).await;
-            }
-            for master in broker_object::masters_that_go(context, cluster) {
-                let place = self.place(master).await;
-                self.add_readers(&place, &mut readers).await;
-            }
-        }
+        let readers = Box::pin(self.readers(parts, &homes, &others)).await;
         for home in &homes {
             Box::pin(self.arrive(home, &readers, &context.quota_tables, &mut outcome)).await;
         }
@@ -93,6 +90,10 @@ impl Placement<'_> {
             Some(holders) => Box::pin(lite::count(self.admin, &holders, self.name)).await,
             None => None,
         };
+        if let Some(why) = order.as_ref().and_then(|it| it.wait.clone()) {
+            outcome.pending.push(why);
+            (homes, others) = (Vec::new(), Vec::new());
+        }
         let may_close = takes_sends && outcome.verdict().0;
         let shrinking = Box::pin(self.shrink_all(&homes, &readers, &mut outcome)).await;
         let mut leaving = Vec::new();
@@ -113,10 +114,40 @@ impl Placement<'_> {
         let details = Details {
             leaving,
             shrinking,
+            order: order.and_then(|it| it.report(self.topic)),
             stored,
             lite_topics,
         };
         (outcome, details)
+    }
+
+    /// What each group has of the topic, after its fixed list was seen to.
+    async fn places(self, parts: Parts<'_>) -> (Vec<Place>, Option<Order>) {
+        let masters = || broker_object::masters(parts.context, parts.cluster).into_iter();
+        let places = join_all(masters().map(|it| self.place(it))).await;
+        let keeps = |it: &Found| it.config.iter().any(|it| is_kept(&it.attributes));
+        let is_on = order::reported(self.topic).is_some() || found(&places).any(keeps);
+        if !is_on && self.topic.spec.keep_order != Some(true) {
+            return (places, None);
+        }
+        let order = Order::align((self.admin, self.name, self.topic, &order::hosts(parts))).await;
+        (join_all(masters().map(|it| self.place(it))).await, order)
+    }
+
+    async fn readers(self, parts: Parts<'_>, homes: &[Place], others: &[Place]) -> Readers {
+        let mut readers = Readers::default();
+        if found(homes).any(|home| self.is_new(home) || self.shrinks(home))
+            || found(others).any(|other| other.config.is_some())
+        {
+            for place in homes.iter().chain(others) {
+                self.add_readers(place, &mut readers).await;
+            }
+            for master in broker_object::masters_that_go(parts.context, parts.cluster) {
+                let place = self.place(master).await;
+                self.add_readers(&place, &mut readers).await;
+            }
+        }
+        readers
     }
 
     async fn shrink_all(
@@ -274,7 +305,8 @@ impl Placement<'_> {
             self.seat(at, readers, closed.read_queue_nums).await?;
         }
         admin.put_topic_config(at, &wanted).await?;
-        Ok(admin.topic_config(at, self.name).await?.as_ref() == Some(&wanted))
+        let now = admin.topic_config(at, self.name).await?;
+        Ok(now.is_some_and(|now| self.harmless(Some(&now)) == now))
     }
 
     /// Brings the readers along. Brokers before 0.3.0 would let one without an offset begin at the end of a queue.

@@ -120,7 +120,7 @@ async fn sends_and_cached_reads_go_on_while_every_thread_for_cold_reads_is_taken
         let wait = move |_| drop(gate.blocking_read());
         shared.read_cold(GROUP, wait).unwrap();
     }
-    // It has been read before, and still counts as cold.
+    // It has been read before, and still counts as cold because the log beyond it has not.
     let (cold, ()) = tokio::join!(broker.pull(GROUP, (TOPIC, 0), 5), async {
         ok(broker.send(TOPIC, "new").await);
         assert_eq!(broker.pull(GROUP, (TOPIC, 0), 30).await.bodies, ["new"]);

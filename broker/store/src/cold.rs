@@ -2,7 +2,8 @@
 //!
 //! Touching that part costs a thread much even if the page is there by now: the kernel reads ahead on the time of
 //! whoever touches it, half a megabyte at once. So readers that do not wait stay out of all of it, and those that
-//! wait read ahead themselves, in steps between which other threads may run.
+//! wait read ahead themselves, in steps between which other threads may run. A range that is back in memory, with the
+//! log well beyond it, counts as cached again.
 //!
 //! **Invariant:** all of this is advice. A wrong guess costs time, and never changes what a waiting read returns.
 
@@ -124,13 +125,23 @@ impl MessageStore {
 /// cached too, because the kernel reads ahead of it. Only one part in four is worth the system call.
 pub(crate) fn is_cold_beyond(core: &Core, at: u64) -> bool {
     let far = (at + BEYOND_KERNEL).next_multiple_of(SAMPLED);
-    let is_cold = (at / PART).is_multiple_of(4)
-        && (core.chain.find(far))
-            .is_some_and(|it| !it.region.is_resident((far - it.base) as usize));
+    let is_cold = (at / PART).is_multiple_of(4) && is_missing(core, far);
     if is_cold {
         core.cold.extend_to(far);
     }
     is_cold
+}
+
+/// Whether log that was on the disk only is in memory from `at` to further than the kernel reads ahead. The reader
+/// that brings it back never finds it so, and those that follow do.
+pub(crate) fn is_cached_again(core: &Core, at: u64) -> bool {
+    let samples = at.div_ceil(SAMPLED)..=(at + BEYOND_KERNEL).div_ceil(SAMPLED);
+    !samples.rev().any(|it| is_missing(core, it * SAMPLED))
+}
+
+fn is_missing(core: &Core, at: u64) -> bool {
+    let segment = core.chain.find(at);
+    segment.is_some_and(|it| !it.region.is_resident((at - it.base) as usize))
 }
 
 fn request_part(core: &Core, start: u64) {

@@ -176,7 +176,7 @@ pub type RecordFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
 pub enum Patience {
     /// It does.
     Waits,
-    /// It ends before it, and before all that is older than log that was found there.
+    /// It ends before it, and before older log unless a long range of that is in memory.
     InMemory,
 }
 
@@ -438,7 +438,7 @@ impl<'a> Scan<'a> {
         if !is_selected && self.has_right_tag(unit, index) {
             return true;
         }
-        if behind > NEAR && (self.core.cold.contains(unit.offset) || !self.is_in_memory(unit)) {
+        if behind > NEAR && self.is_on_disk(unit) {
             self.core.cold.extend_to(unit.end());
             // Older pages leave memory first, and read-ahead brings back more than was asked for.
             self.verify_below = self.verify_below.max(self.log_end - NEAR);
@@ -532,6 +532,16 @@ impl<'a> Scan<'a> {
         self.segment.as_ref()
     }
 
+    /// Whether the message counts as on the disk only. A reader that waits saves the probes of log that was so before.
+    fn is_on_disk(&mut self, unit: &Unit) -> bool {
+        let was_on_disk = self.core.cold.contains(unit.offset);
+        if was_on_disk {
+            // What has come back from the disk is verified, whoever fetched it.
+            self.verify_below = self.verify_below.max(unit.end());
+        }
+        (was_on_disk && self.patience != Patience::InMemory) || !self.is_in_memory(unit)
+    }
+
     /// Whether the message is in the page cache, or gone from the log.
     fn is_in_memory(&mut self, unit: &Unit) -> bool {
         let end = unit.offset.saturating_add(u64::from(unit.size));
@@ -545,8 +555,12 @@ impl<'a> Scan<'a> {
                 return true;
             };
             let probe = || {
-                !crate::cold::is_cold_beyond(core, at)
-                    && segment.region.is_cached((at - segment.base) as usize)
+                let is_cached_beyond = if core.cold.contains(at) {
+                    crate::cold::is_cached_again(core, at)
+                } else {
+                    !crate::cold::is_cold_beyond(core, at)
+                };
+                is_cached_beyond && segment.region.is_cached((at - segment.base) as usize)
             };
             let cached = if is_busy {
                 core.cold.is_cached(part, Instant::now(), probe)

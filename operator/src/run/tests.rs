@@ -35,6 +35,8 @@ mod reversals;
 mod rollback;
 mod security;
 mod stand_ins;
+mod team_cluster;
+mod teams;
 mod turns;
 mod users;
 mod versions;

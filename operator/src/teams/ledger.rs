@@ -6,7 +6,7 @@
 use super::Declared;
 use crate::run::user_quota;
 use rmq_operator_api::TeamGrant;
-use rmq_protocol::body::{Quota, QuotaLimit};
+use rmq_protocol::body::Quota;
 use std::collections::BTreeMap;
 
 /// Amounts, by the name of their ceiling.
@@ -36,8 +36,7 @@ pub(crate) fn of_user(mut quota: Quota) -> Amounts {
 }
 
 fn limits(quota: &Quota) -> Amounts {
-    let named = |it: QuotaLimit| Some((it.name(), quota.get(it)?));
-    QuotaLimit::ALL.into_iter().filter_map(named).collect()
+    quota.values().map(|(it, most)| (it.name(), most)).collect()
 }
 
 pub(super) fn count(value: i32) -> u64 {

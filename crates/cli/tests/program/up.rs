@@ -8,6 +8,7 @@ mod manifests;
 mod recovery;
 mod scaling;
 mod security;
+mod teams;
 
 use crate::cluster::QUICKSTART;
 use crate::program::{Running, get, is_alive, refusal, run, signal, write};

@@ -49,6 +49,7 @@ mod routes;
 mod scale;
 mod security;
 mod stage;
+mod teams;
 mod together;
 mod two;
 mod undelivered;
@@ -312,6 +313,11 @@ pub(super) const LATE: &[Promise] = &[
         "platform-user-ids",
         "the operator and every role run with a user id that the platform chose",
         platform::user_ids::check,
+    ),
+    promise(
+        "teams",
+        "teams with only their own rights declare, use and share a topic, and leave no finalizer",
+        teams::check,
     ),
     promise(
         "default-clients",

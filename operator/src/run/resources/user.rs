@@ -240,6 +240,8 @@ async fn connection(user: &User, parts: Parts<'_>) -> Result<Files, SecretError>
     let mut secrets = vec![build.names().ca_cert_secret()];
     secrets.extend(custom.into_iter().flatten().map(|it| it.name));
     let mut files = Files::from([("nameServer".into(), build.names().name_server_list())]);
+    let host = format!("{}.{}.svc", build.names().name_server(), parts.namespace());
+    files.insert("tlsServerName".into(), host);
     for name in secrets {
         if let Some(ca) = StoredSecret::read(parts, name).await?.files().get(CA_CERT) {
             (files.entry(CA_CERT.into()).or_default()).extend([ca.trim_end(), "\n"]);

@@ -2,15 +2,18 @@
 //! is applied, and how much memory that needs.
 //!
 //!     cargo build --release
-//!     ROCKETMQ_BIN=$PWD/target/release/rocketmq cargo bench -p rmq-operator --bench many_clusters -- 100 1000
+//!     ROCKETMQ_BIN=$PWD/target/release/rocketmq cargo bench -p rmq-operator --example many_clusters -- 100 1000
 //!
 //! Each number is a count of clusters, and the last is compared with the first. A cluster has four groups whose
 //! pods never start, so it is reconciled every 5 s and not every 30 s. `docs/performance.md` has the method.
+//! With the word `teams`, they count namespaces of 50 objects that share one cluster. Without arguments, both run.
 //! Without `ROCKETMQ_BIN` it is `target/debug/rocketmq`.
 
 #[path = "../src/run/tests/api_server.rs"]
 #[expect(dead_code, reason = "tests use more of it")]
 mod api_server;
+#[path = "../src/run/tests/team_cluster.rs"]
+mod team_cluster;
 
 use anyhow::Context as _;
 use api_server::{ApiServer, Request};
@@ -33,14 +36,78 @@ const REST: Duration = Duration::from_secs(13);
 fn main() -> anyhow::Result<()> {
     // `cargo bench` adds words of its own.
     let words = std::env::args().skip(1);
-    let mut counts: Vec<usize> = words.filter_map(|word| word.parse().ok()).collect();
-    if counts.is_empty() {
-        counts = vec![100, 1000];
-    }
+    let counts: Vec<usize> = words.filter_map(|word| word.parse().ok()).collect();
+    let only_teams = std::env::args().any(|word| word == "teams");
+    let or = |usual: [usize; 2]| {
+        if counts.is_empty() {
+            usual.to_vec()
+        } else {
+            counts.clone()
+        }
+    };
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
-    runtime.block_on(compare(&counts))
+    if !only_teams {
+        runtime.block_on(compare(&or([100, 1000])))?;
+    }
+    if only_teams || counts.is_empty() {
+        let mut first = None;
+        for count in or([20, 200]) {
+            let limited =
+                async { tokio::time::timeout(Duration::from_mins(15), measure_teams(count)).await };
+            let figures = runtime.block_on(limited)??;
+            let first = *first.get_or_insert(figures);
+            let [time, cpu, memory] = [0, 1, 2].map(|at| figures[at] / first[at]);
+            say(format_args!(
+                "against the first: time {time:.1}, CPU {cpu:.1}, memory {memory:.1} times"
+            ))?;
+        }
+    }
+    Ok(())
+}
+
+/// The seconds and CPU seconds until all objects are Ready, and the memory at rest. The cluster's status is fixed.
+async fn measure_teams(count: usize) -> anyhow::Result<[f64; 3]> {
+    let (server, mut waiting) = (ApiServer::new(), Vec::new());
+    let teams: Vec<_> = (0..count).map(|number| format!("t{number}")).collect();
+    let grant = |team| json!({"namespaces": [team], "prefix": format!("{team}-"), "quota": {"topics": 30, "connections": 100}});
+    let _master = team_cluster::start(&server, &teams.iter().map(grant).collect()).await?;
+    for (team, next) in teams.iter().zip(teams.iter().cycle().skip(1)) {
+        let permissions = json!([{"topics": [format!("{team}-*")], "actions": ["Sub"]}]);
+        for number in 0..50 {
+            let (kind, spec) = match number {
+                0..5 => ("users", json!({"permissions": permissions})),
+                5..10 => (
+                    "aclpolicies",
+                    json!({"user": format!("{next}-0"), "permissions": permissions}),
+                ),
+                10..20 => ("consumergroups", json!({})),
+                _ => ("topics", json!({})),
+            };
+            let object = format!("{team}/{kind}/{team}-{number}");
+            team_cluster::declare(&server, &object, spec);
+            waiting.push(team_cluster::at(&object));
+        }
+    }
+    let flag = format!("--team-namespaces={}", teams.join(","));
+    let (operator, begun) = (Operator::start(&server, &[flag]).await?, Instant::now());
+    for path in waiting {
+        while server.get(&path).unwrap_or_default()["status"]["conditions"][0]["status"] != "True" {
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+    let (took, cpu) = (begun.elapsed().as_secs_f64(), operator.cpu_seconds()?);
+    say(format_args!(
+        "{count} teams: Ready after {took:.1} s and {cpu:.1} s of CPU"
+    ))?;
+    at_rest(&server).await;
+    let before = server.writes().len();
+    // Each object is due once a minute.
+    sleep(Duration::from_secs(75)).await;
+    let (writes, memory) = (server.writes().len() - before, operator.memory_mib()?);
+    say(format_args!("at rest: {writes} writes, {memory} MiB"))?;
+    Ok([took, cpu, memory as f64])
 }
 
 struct Measured {
@@ -49,7 +116,7 @@ struct Measured {
 }
 
 async fn compare(counts: &[usize]) -> anyhow::Result<()> {
-    let idle = Operator::start(&ApiServer::new()).await?;
+    let idle = Operator::start(&ApiServer::new(), &[]).await?;
     sleep(Duration::from_secs(5)).await;
     say(format_args!("idle: {} MiB", idle.memory_mib()?))?;
     drop(idle);
@@ -73,7 +140,7 @@ async fn measure(count: usize) -> anyhow::Result<Measured> {
     for number in 0..count {
         server.put(&format!("{CLUSTERS}/c{number}"), cluster());
     }
-    let operator = Operator::start(&server).await?;
+    let operator = Operator::start(&server, &[]).await?;
     let begun = Instant::now();
     let took = (at_rest(&server).await - begun).as_secs_f64();
     let objects = server.objects().len();
@@ -168,7 +235,7 @@ struct Operator {
 }
 
 impl Operator {
-    async fn start(server: &ApiServer) -> anyhow::Result<Self> {
+    async fn start(server: &ApiServer, flags: &[String]) -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         // As a real API server does. Otherwise a watch event can wait 40 ms for the last one's acknowledgement.
@@ -207,6 +274,7 @@ impl Operator {
                 "--http",
                 &page,
             ])
+            .args(flags)
             .env("KUBECONFIG", &config)
             .env("RUST_LOG", "error")
             .stderr(Stdio::inherit())
@@ -219,6 +287,13 @@ impl Operator {
             _folder: folder,
             _server: tasks,
         })
+    }
+
+    fn cpu_seconds(&self) -> anyhow::Result<f64> {
+        let id = self.process.id().context("the operator ended")?;
+        let stat = std::fs::read_to_string(format!("/proc/{id}/stat"))?;
+        let ticks = stat.split(' ').skip(13).take(2).map(str::parse::<f64>);
+        Ok(ticks.sum::<Result<f64, _>>()? / 100.0)
     }
 
     fn memory_mib(&self) -> anyhow::Result<u64> {

@@ -1,0 +1,73 @@
+//! The example of teams under `rocketmq up`.
+
+use super::{data, security::admin_as};
+use crate::program::{Running, refusal, write};
+
+const EXAMPLE: &str = include_str!("../../../../../examples/teams.yaml");
+
+#[test]
+fn a_team_sends_and_another_may_only_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let manifest = write(dir.path(), "teams.yaml", EXAMPLE);
+    let mut cluster = Running::start(&[
+        "up",
+        &manifest,
+        "--ports=free",
+        "-ojson",
+        "--data",
+        data(&dir),
+    ]);
+    let report = cluster.json();
+    let run =
+        |user, words: &str| admin_as(user, &dir, &report, &words.split(' ').collect::<Vec<_>>());
+    run("orders-app", "send orders-placed hello").unwrap();
+    run(
+        "billing-app",
+        "consume orders-placed -g billing-x --from first --max 1",
+    )
+    .unwrap();
+    assert!(
+        run("billing-app", "send orders-placed hello")
+            .unwrap_err()
+            .contains("needs Pub")
+    );
+    assert!(
+        run("orders-app", "topic create orders-more")
+            .unwrap_err()
+            .contains("needs Create")
+    );
+    assert_eq!(cluster.terminate().code(), Some(0));
+}
+
+#[test]
+fn an_object_outside_its_grant_stops_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let secret = "---\n{apiVersion: v1, kind: Secret, metadata: {name: s, namespace: messaging}}\n";
+    for (from, to, words) in [
+        ("maxQueues: 64", "maxQueues: 1", "raise maxQueues"),
+        ("[team-billing]", "[other]", "to spec.teams"),
+        (
+            "reads, namespace: team-orders",
+            "reads, namespace: team-billing",
+            "prefix billing-",
+        ),
+        (
+            ", clusterNamespace: messaging",
+            "",
+            "set spec.clusterNamespace",
+        ),
+        (
+            "  permissions:",
+            "  passwordSecretRef: {name: s, key: k}\n  permissions:",
+            "its user's namespace",
+        ),
+    ] {
+        let manifest = write(
+            dir.path(),
+            "teams.yaml",
+            &(EXAMPLE.replacen(from, to, 1) + secret),
+        );
+        let error = refusal(&["up", &manifest, "--ports=free", "--data", data(&dir)]);
+        assert!(error.contains(words), "{error}");
+    }
+}

@@ -1,0 +1,264 @@
+//! `examples/teams.yaml`, applied with only the teams' rights, under an operator with only the chart's least.
+
+use crate::kubernetes::cluster::KubeCluster;
+use crate::kubernetes::namespace::Namespace;
+use crate::kubernetes::rocketmq::{CHANGE, READY, is};
+use crate::kubernetes::{Found, command, operator, pod};
+use anyhow::{Context as _, ensure};
+
+const EXAMPLE: &str = include_str!("../../../../examples/teams.yaml");
+const RELEASE: &str = "teams";
+const SEND: &str = "send, orders-placed, hello";
+
+pub(super) fn check(kube: &KubeCluster) -> Found {
+    let [home, orders, billing] = ["home", "orders", "billing"].map(|it| Namespace::new(kube, it));
+    let (home, orders, billing) = (home?, orders?, billing?);
+    let scene = Scene {
+        kube,
+        home: home.name(),
+        orders: orders.name(),
+        billing: billing.name(),
+    };
+    operator::without(kube, || {
+        let values = format!(
+            "fullnameOverride={RELEASE},replicas=1,watch.teams={{{},{}}}",
+            scene.orders, scene.billing
+        );
+        let found = operator::release(kube, (scene.home, RELEASE), &["--set", &values])
+            .and_then(|()| scene.share())
+            .and_then(|()| scene.rights())
+            .and_then(|()| scene.leave());
+        let removed = kube.helm(&["uninstall", RELEASE, "--namespace", scene.home]);
+        found.and(removed).map(|_| String::new())
+    })
+}
+
+/// The namespaces of the cluster and of both teams. A team's Kubernetes user is named after its namespace.
+struct Scene<'a> {
+    kube: &'a KubeCluster,
+    home: &'a str,
+    orders: &'a str,
+    billing: &'a str,
+}
+
+impl Scene<'_> {
+    fn kubectl(&self, words: &str) -> anyhow::Result<String> {
+        self.kube.kubectl(&words.split(' ').collect::<Vec<_>>())
+    }
+
+    fn apply_as(&self, team: &str, objects: &[&str]) -> anyhow::Result<()> {
+        let words = ["--as", team, "-n", team, "apply", "-f", "-"];
+        let said = self
+            .kube
+            .try_kubectl(&words, Some(&objects.join("---\n")))?;
+        ensure!(said.ok, "{}", said.err);
+        Ok(())
+    }
+
+    /// A pod that knows only its user's Secret, and repeats two commands of `rocketmq admin` until each succeeds.
+    fn pod(&self, name: &str, user: &str, commands: [&str; 2]) -> String {
+        let keys = [
+            ("NAMESRV_ADDR", "nameServer"),
+            ("ROCKETMQ_ACCESS_KEY", "accessKey"),
+            ("ROCKETMQ_SECRET_KEY", "secretKey"),
+            ("ROCKETMQ_TLS_SERVER_NAME", "tlsServerName"),
+        ];
+        let env = keys.map(|(name, key)| format!("{{name: {name}, valueFrom: {{secretKeyRef: {{name: shop-user-{user}, key: {key}}}}}}}"));
+        let [first, second] = commands.map(|words| {
+            format!(
+                "image: '{}', imagePullPolicy: IfNotPresent, args: [admin, --tls-ca=/mq/ca.crt, {words}], env: [{}], \
+                 securityContext: {}, volumeMounts: [{{name: mq, mountPath: /mq}}], \
+                 terminationMessagePolicy: FallbackToLogsOnError",
+                self.kube.image_name(), env.join(", "), pod::CONTAINER_SECURITY
+            )
+        });
+        format!(
+            "apiVersion: v1\nkind: Pod\nmetadata: {{name: {name}}}\nspec: {{restartPolicy: OnFailure, securityContext: {}, \
+             terminationGracePeriodSeconds: 1, volumes: [{{name: mq, secret: {{secretName: shop-user-{user}}}}}], \
+             initContainers: [{{name: first, {first}}}], containers: [{{name: second, {second}}}]}}\n",
+            pod::SECURITY
+        )
+    }
+
+    fn until_status(&self, object: (&str, &str, &str), words: &str) -> anyhow::Result<()> {
+        self.kube
+            .until_object(object, READY, words, |it| {
+                it["status"].to_string().contains(words)
+            })
+            .map(drop)
+    }
+
+    fn until_received(&self, team: &str, name: &str) -> anyhow::Result<()> {
+        let log = pod::until_ended(self.kube, (team, name), READY)?;
+        ensure!(log.contains("hello"), "{log}");
+        Ok(())
+    }
+
+    fn share(&self) -> anyhow::Result<()> {
+        let Self {
+            kube,
+            home,
+            orders,
+            billing,
+        } = *self;
+        let text = EXAMPLE
+            .replace("messaging", home)
+            .replace("team-orders", orders)
+            .replace("team-billing", billing);
+        let objects: Vec<_> = text.split("---\n").collect();
+        let &[cluster, topic, sender, reader, policy] = objects
+            .first_chunk::<5>()
+            .context("the example has changed")?;
+        kube.apply(&format!(
+            "{cluster}  networkPolicy: {{allowFrom: [{{pods: {{app: none}}}}]}}\n"
+        ))?;
+        for team in [orders, billing] {
+            for role in ["edit".to_owned(), format!("{home}-{RELEASE}-team-member")] {
+                self.kubectl(&format!(
+                    "-n {team} create rolebinding {role} --clusterrole={role} --user={team}"
+                ))?;
+            }
+        }
+        kube.until_object(
+            (home, "rmq", "shop"),
+            CHANGE,
+            "the cluster is Ready",
+            |it| is(it, "Ready"),
+        )?;
+        let app = self.pod("app", "orders-app", [SEND, &read("orders-1")]);
+        self.apply_as(orders, &[topic, sender, &app])?;
+        self.until_received(orders, "app")?;
+
+        let app = self.pod(
+            "app",
+            "billing-app",
+            [&read("billing-1"), &read("billing-2")],
+        );
+        self.apply_as(billing, &[reader, &policy.replace(orders, billing), &app])?;
+        self.until_status((billing, "rmqacl", "billing-reads"), "NotGranted")?;
+        self.until_status((billing, "pod", "app"), "on Topic:orders-placed")?;
+        self.apply_as(orders, &[policy])?;
+        self.until_received(billing, "app")?;
+        self.until_status((home, "rmq", "shop"), r#""sendMessagesPerSecond":1000"#)?;
+        let table = kube.plugin(home, &["teams", "shop"])?;
+        let is_users = |line: &str| {
+            line.split_whitespace()
+                .eq(["orders-", "maxUsers", "1", "5"])
+        };
+        ensure!(table.lines().any(is_users), "{table}");
+        Ok(())
+    }
+
+    fn rights(&self) -> anyhow::Result<()> {
+        let Self {
+            home,
+            orders,
+            billing,
+            ..
+        } = *self;
+        let operator = format!("system:serviceaccount:{home}:{RELEASE}");
+        for (who, namespace, verb, kind) in [
+            (orders, orders, "create", "rocketmqclusters"),
+            (orders, orders, "create", "operations.rocketmq.rs"),
+            (orders, home, "create", "users.rocketmq.rs"),
+            (orders, billing, "get", "secrets"),
+            (operator.as_str(), orders, "list", "secrets"),
+            (operator.as_str(), orders, "create", "statefulsets"),
+            (operator.as_str(), orders, "get", "pods"),
+        ] {
+            let said = self.kube.try_kubectl(
+                &["--as", who, "-n", namespace, "auth", "can-i", verb, kind],
+                None,
+            )?;
+            ensure!(
+                said.out.starts_with("no"),
+                "{who} may {verb} {kind}: {said:?}"
+            );
+        }
+        for (who, patch, words) in [
+            (
+                operator.as_str(),
+                r#"{"spec":{"enabled":false}}"#,
+                "only the finalizers",
+            ),
+            (
+                orders,
+                r#"{"spec":{"clusterNamespace":"other"}}"#,
+                "immutable",
+            ),
+        ] {
+            // `kubectl patch` would read the object first, which the operator may not.
+            let object =
+                "{apiVersion: rocketmq.rs/v1alpha1, kind: User, metadata: {name: orders-app}, ";
+            let object = format!("---\n{}", patch.replacen('{', object, 1));
+            let apply = [
+                "--as",
+                who,
+                "-n",
+                orders,
+                "apply",
+                "--server-side",
+                "--force-conflicts",
+                "--field-manager=test",
+                "-f",
+                "-",
+            ];
+            let said = self.kube.try_kubectl(&apply, Some(&object))?;
+            ensure!(!said.ok && said.err.contains(words), "{said:?}");
+        }
+        Ok(())
+    }
+
+    /// One team loses its grant, and the other its namespace, with the operator's Role in it.
+    fn leave(&self) -> anyhow::Result<()> {
+        let Self {
+            kube,
+            home,
+            orders,
+            billing,
+        } = *self;
+        let cluster = format!("/apis/rocketmq.rs/v1alpha1/namespaces/{home}/rocketmqclusters/shop");
+        kube.write("PATCH", &cluster, r#"[{"op": "remove", "path": "/spec/teams/0"}, {"op": "remove", "path": "/spec/networkPolicy/allowFrom"}]"#)?;
+        kube.until_object(
+            (home, "rmq", "shop"),
+            READY,
+            "the grant is withdrawn",
+            |it| it["status"]["teams"][1].is_null(),
+        )?;
+        self.apply_as(orders, &[&self.pod("late", "orders-app", [SEND, SEND])])?;
+        self.until_status((orders, "pod", "late"), "the user is disabled")?;
+        self.kubectl(&format!("-n {billing} delete rolebindings --all"))?;
+        self.kubectl(&format!("delete namespace {orders} {billing} --wait=false"))?;
+        command::until(CHANGE, "no finalizer is left", || {
+            let left = [
+                kube.get(billing, "rmquser", "billing-app")?,
+                kube.get(orders, "rmquser", "orders-app")?,
+                kube.get(orders, "rmqacl", "billing-reads")?,
+            ];
+            Ok(left.iter().all(Option::is_none))
+        })?;
+        let users = kube.plugin(home, &["admin", "shop", "--", "user", "list"])?;
+        ensure!(
+            users.contains("orders-app") && !users.contains("billing-app"),
+            "{users}"
+        );
+        let kept = kube.plugin(
+            home,
+            &[
+                "admin",
+                "shop",
+                "--",
+                "consume",
+                "orders-placed",
+                "--from=first",
+                "--no-follow",
+            ],
+        )?;
+        ensure!(kept.contains("hello"), "{kept}");
+        Ok(())
+    }
+}
+
+fn read(group: &str) -> String {
+    format!("consume, orders-placed, --group={group}, --from=first, --max=1")
+}

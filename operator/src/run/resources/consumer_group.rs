@@ -250,6 +250,13 @@ async fn at_broker(
     if let Some(same) = settled(group, recent.get(name)) {
         return Ok(same);
     }
+    if !recent.contains_key(name) && group.spec.managed == ManagedMode::Full {
+        drop(recent);
+        let new = wanted(group, None);
+        admin.change_group_config(address, None, &new).await?;
+        tables.note(address, name.to_owned(), new);
+        return Ok(true);
+    }
     // What was so a moment ago is too little to change anything.
     let has = tables.anew(address, admin.groups_at(address)).await?;
     if let Some(same) = settled(group, has.get(name)) {

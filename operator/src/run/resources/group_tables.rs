@@ -2,7 +2,7 @@
 //! and each `ConsumerGroup` asks about one line of it. Their quotas are kept in the same way.
 //!
 //! **Invariant:** a table is never used for longer than [`KEPT`], and all of them together have at most
-//! [`GROUPS_MAX`] lines. Whoever changes a group asks its broker anew.
+//! [`GROUPS_MAX`] lines. Whoever changes a group asks its broker anew, or notes the change.
 
 use parking_lot::Mutex;
 use rmq_admin::AskError;
@@ -35,7 +35,7 @@ struct Table<K, V> {
     groups: Arc<BTreeMap<K, V>>,
 }
 
-impl<K, V> GroupTables<K, V> {
+impl<K: Ord + Clone, V: Clone> GroupTables<K, V> {
     /// The table of a broker, from a moment ago or by `ask`.
     pub(crate) async fn recent(
         &self,
@@ -58,6 +58,13 @@ impl<K, V> GroupTables<K, V> {
         let groups = Arc::new(ask.await?);
         self.keep(address, asked_at, &groups);
         Ok(groups)
+    }
+
+    /// Records a line that a broker has taken. Reading the table for each new one would take quadratic time.
+    pub(crate) fn note(&self, address: &str, key: K, line: V) {
+        if let Some(table) = self.0.lock().get_mut(address) {
+            Arc::make_mut(&mut table.groups).insert(key, line);
+        }
     }
 
     /// Drops every table: a group was deleted, at brokers that nobody names.

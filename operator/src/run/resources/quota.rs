@@ -92,23 +92,26 @@ impl QuotaWish {
         if let Some(is_same) = self.settled(&recent) {
             return Ok(is_same);
         }
-        // What was so a moment ago is too little to change anything.
-        let has = tables.anew(address, admin.quotas_at(address)).await?;
-        if let Some(is_same) = self.settled(&has) {
-            return Ok(is_same);
+        drop(recent);
+        // A quota that was set a moment ago must be left alone too.
+        if self.mode == ManagedMode::AdoptOnly {
+            let has = tables.anew(address, admin.quotas_at(address)).await?;
+            if let Some(is_same) = self.settled(&has) {
+                return Ok(is_same);
+            }
         }
-        admin
-            .set_quotas_at(address, vec![self.entry.clone()])
-            .await?;
-        let now = tables.anew(address, admin.quotas_at(address)).await?;
-        Ok(self.settled(&now) == Some(true))
+        let entry = self.entry.clone();
+        admin.set_quotas_at(address, vec![entry.clone()]).await?;
+        tables.note(address, (entry.kind, entry.name), entry.quota);
+        Ok(true)
     }
 
     /// Whether a master has the quota; none when it is to be sent there.
     fn settled(&self, quotas: &Quotas) -> Option<bool> {
         let has = quotas.get(&(self.entry.kind, self.entry.name.clone()));
         let is_same = has.copied().unwrap_or_default() == self.entry.quota;
-        (is_same || (has.is_some() && self.mode == ManagedMode::AdoptOnly)).then_some(is_same)
+        (is_same || (has.is_some_and(|it| !it.is_empty()) && self.mode == ManagedMode::AdoptOnly))
+            .then_some(is_same)
     }
 }
 

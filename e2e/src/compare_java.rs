@@ -14,6 +14,7 @@ mod jit;
 mod laptop;
 pub(crate) mod lite;
 mod loads;
+mod order;
 mod peers;
 mod plot;
 mod production;
@@ -38,7 +39,7 @@ use turns::{Turns, Window};
 /// Which rows are measured, and how large.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Only rows whose names contain one of these, such as: send pull quorum floor peers disk idle laptop production containers retained baseline
+    /// Only rows whose names contain one of these, such as: send pull quorum floor peers disk idle laptop production containers retained baseline keepOrder
     #[arg(long, num_args = 1.., value_delimiter = '|', value_name = "PART")]
     only: Vec<String>,
     /// Runs of each load on each server; also the number of kills
@@ -133,6 +134,7 @@ fn select(parts: &[String]) -> anyhow::Result<Vec<&'static str>> {
     names.extend([laptop::NAME, idle::NAME, topics::NAME, restart::NAME]);
     names.extend([timers::DELIVERY, timers::PENDING]);
     names.extend([retained::NAME, baseline::SENDS, baseline::PULLS]);
+    names.extend([order::SENDS, order::PULLS, order::POPS]);
     names.extend([production::UNLIMITED, production::LIMITED]);
     select_from(names, parts)
 }
@@ -238,6 +240,7 @@ fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
         laptop::NAME => laptop::measure(options.rounds, rest),
         retained::NAME => retained::measure(options),
         baseline::SENDS | baseline::PULLS => baseline::measure(name, options),
+        order::SENDS | order::PULLS | order::POPS => order::measure(name, options),
         expire::NAME => alone::in_turn(name, |broker| expire::measure(&broker.address)),
         idle::NAME => alone::in_turn(name, |broker| idle::measure(broker, rest)),
         timers::DELIVERY => alone::in_turn(name, |broker| timers::delivery(broker, options.timers)),

@@ -23,13 +23,16 @@ pub(super) fn members(plan: &OrderPlan) -> BTreeSet<String> {
 
 /// Whether a barrier lies between two plans. The first list has none.
 pub(super) fn crosses(own: &OrderPlan, plan: &OrderPlan) -> bool {
-    plan.list.version > own.list.version.max(1)
+    plan.list.version > 1 && plan.list > own.list
 }
 
 /// Takes a plan over unless it is outdated. `ends` are those of the queues, which no send can move now.
 pub(super) fn adopt(order: &mut KeptOrder, plan: &OrderPlan, ends: &[i64], now: i64) {
     if *plan < order.plan {
         return;
+    }
+    if order.plan.list.fixed_at != plan.list.fixed_at {
+        (order.plan, order.ends) = Default::default();
     }
     if crosses(&order.plan, plan) {
         // A group that has missed versions has no messages in their parts.
@@ -172,6 +175,10 @@ impl Survey {
         }
         let step = next.step.saturating_add(1);
         (next != self.plan).then_some(OrderPlan { step, ..next })
+    }
+
+    pub(super) fn waits_for(&self, name: &str) -> bool {
+        self.plan.former.contains(name) || self.status(0).blockers.iter().any(|it| it.group == name)
     }
 
     pub(super) fn status(&self, now: i64) -> OrderStatus {

@@ -10,6 +10,8 @@
 mod barrier;
 mod member;
 pub(crate) mod requests;
+#[cfg(test)]
+mod tests;
 
 use std::{
     collections::HashMap,
@@ -111,9 +113,10 @@ impl Orders {
     /// Offers this group's plan to the others. A master that is silent leaves `masters`, to spare the next topic the wait.
     fn survey(&self, topic: &str, masters: &mut Masters) -> Result<Survey, Failure> {
         let own = self.report(topic)?;
-        let plan = own.order.clone().unwrap_or_default().plan;
+        let KeptOrder { plan, is_held, .. } = own.order.clone().unwrap_or_default();
         let mut names = barrier::members(&plan);
-        if plan.list.version == 0 {
+        // A later list may consist of other groups.
+        if plan.list.version == 0 || is_held {
             names.extend(masters.keys().cloned());
         }
         names.remove(self.shared.identity.name.as_str());
@@ -167,7 +170,7 @@ impl Orders {
         }
         memory.closed_at = (plan.is_closed).then(|| memory.closed_at.unwrap_or_else(Instant::now));
         let next = if plan.list.version == 0 {
-            first_plan(&survey, memory).filter(|it| self.leads(it))
+            first_plan(&survey, memory, self.shared.now()).filter(|it| self.leads(it))
         } else {
             let is_overdue = memory.closed_at.is_some_and(|it| it.elapsed() > LITE_WAIT);
             survey.next(is_overdue).filter(|_| self.leads(plan))
@@ -219,9 +222,10 @@ impl Orders {
     }
 }
 
-fn first_plan(survey: &Survey, memory: &mut Memory) -> Option<OrderPlan> {
+fn first_plan(survey: &Survey, memory: &mut Memory, now: Timestamp) -> Option<OrderPlan> {
     let mut plan = OrderPlan::default();
     (plan.list.version, plan.floor, plan.list.queues) = (1, 1, survey.writable());
+    plan.list.fixed_at = now.millis();
     memory.first_list.take_if(|it| it.0 != plan.list.queues);
     let (_, since) = (memory.first_list).get_or_insert_with(|| (survey.writable(), Instant::now()));
     let is_ready = since.elapsed() >= SETTLE && survey.obstacles().is_empty();

@@ -53,15 +53,13 @@ pub(crate) fn change(orders: &Arc<Orders>, call: &Call<'_>) -> Answer {
             "a list needs broker groups of this cluster, each with a legal number of queues",
         ));
     }
-    if let Some(name) = &change.give_up {
-        let survey = orders.survey(topic, &mut masters)?;
-        let blocks = survey.status(0).blockers.iter().any(|it| it.group == *name);
-        let is_known = survey.plan.former.contains(name) || shared.tables.groups().contains(name);
-        if !blocks && !is_known && name != system::LMQ_PREFIX {
-            return Err(Failure::parameter(
-                "only a consumer group, or a broker group that has left the list, can be given up",
-            ));
-        }
+    if let Some(name) = &change.give_up
+        && !shared.tables.groups().contains(name)
+        && !orders.survey(topic, &mut masters)?.waits_for(name)
+    {
+        return Err(Failure::parameter(
+            "only a consumer group, or a broker group that has left the list, can be given up",
+        ));
     }
     tracing::info!(peer = %call.conn.peer_addr(), topic, ?change, "asked to change a list of queues");
     orders.adopt(topic, |own| {
@@ -115,6 +113,6 @@ pub(crate) fn check_settings(shared: &Shared, topic: &TopicConfig) -> Result<(),
     }
     Err(Failure::parameter(format!(
         "topic {name} keeps its order, so it needs {write} write queues and at least {read} read queues here; change \
-         its queues with `rocketmq admin topic` or its Topic, or remove the attribute {ATTRIBUTE}"
+         its queues with `rocketmq admin topic scale` or its Topic, or remove the attribute {ATTRIBUTE}"
     )))
 }

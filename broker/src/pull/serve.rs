@@ -125,13 +125,8 @@ fn answer(
     }
     let header = &admitted.header;
     commit(shared, header);
-    let outcome = read(
-        shared,
-        settings,
-        (header, &admitted.topic),
-        &admitted.filter,
-        Patience::InMemory,
-    );
+    let (asked, filter) = ((header, &*admitted.topic), &admitted.filter);
+    let outcome = read(shared, settings, asked, filter, Patience::InMemory);
     if outcome.status == ReadStatus::Elsewhere {
         if let Err(failure) = archived::wait(shared, held(call, admitted)) {
             refuse(&shared.stats, call, &failure.into(), out);
@@ -208,13 +203,8 @@ fn fetch(
 /// Reads a pull's messages from the disk and responds, then reads ahead for the next pull.
 fn answer_cold(shared: &Shared, held: &HeldPull, topic: &TopicConfig) {
     let (header, settings) = (&held.header, shared.settings.get());
-    let mut outcome = read(
-        shared,
-        &settings,
-        (header, topic),
-        &held.filter,
-        Patience::Waits,
-    );
+    let asked = (header, topic);
+    let mut outcome = read(shared, &settings, asked, &held.filter, Patience::Waits);
     if outcome.status == ReadStatus::Damaged {
         // The client asks again at once, and then learns why it must wait.
         outcome.status = ReadStatus::NotInMemory;
@@ -666,13 +656,8 @@ pub(crate) fn answer_again(shared: &Shared, held: &HeldPull) -> (i32, Result<(),
         }
     };
     let settings = shared.settings.get();
-    let mut outcome = read(
-        shared,
-        &settings,
-        (header, &topic),
-        &held.filter,
-        Patience::InMemory,
-    );
+    let asked = (header, &*topic);
+    let mut outcome = read(shared, &settings, asked, &held.filter, Patience::InMemory);
     deliver(shared, held, &topic, &mut outcome)
 }
 
@@ -715,13 +700,8 @@ fn frame(
     let (header, mut out) = (&held.header, BytesMut::new());
     let next = suggest(shared, header, held.zone.as_deref(), outcome);
     let topic = (topic, held.namespace.as_deref());
-    write(
-        (held.opaque, next),
-        header,
-        topic,
-        (code, outcome),
-        &mut out,
-    );
+    let found = (code, outcome);
+    write((held.opaque, next), header, topic, found, &mut out);
     out
 }
 

@@ -13,7 +13,7 @@ use rmq_protocol::{
         properties::{self, names},
         sys_flag,
     },
-    order::STAMP,
+    order::{PAUSE_MILLIS, STAMP},
     remoting::request_code,
 };
 use rmq_store::{Append, AppendError, Appended};
@@ -244,7 +244,8 @@ impl<'a> Group<'a> {
         let Some(config) = &self.topic else {
             return Err(Refusal::NeedsWork);
         };
-        if self.settings.broker_permission.get() as i32 & PERM_WRITE == 0 && config.order {
+        let is_closed = self.settings.broker_permission.get() as i32 & PERM_WRITE == 0;
+        if is_closed && config.order && config.kept_order.is_none() {
             return Err(Failure::no_permission("the broker sending message is forbidden").into());
         }
         if let Some(kept) = &config.kept_order {
@@ -278,11 +279,11 @@ impl<'a> Group<'a> {
             self.topic = shared.tables.topics().get(&header.topic);
         }
         // A proxy whose route is older than the first list sends no stamp. It names the topic as its group.
-        let is_proxy = || {
-            header.producer_group == header.topic
-                && shared.sessions.producers().members(&header.topic).is_none()
-        };
-        if call.header.ext.get(STAMP).is_none() && !is_proxy() {
+        let kept = self.topic.as_ref().and_then(|it| it.kept_order.as_ref());
+        let fixed_at = kept.map_or(0, |it| it.plan.list.fixed_at);
+        let is_early = fixed_at == 0 || self.now.millis() - PAUSE_MILLIS < fixed_at;
+        let is_proxy = is_early && header.producer_group == header.topic;
+        if !is_proxy && call.header.ext.get(STAMP).is_none() {
             let mut seen = shared.writes.ordered.remoting.lock();
             if let Some(at) = seen.get_mut(header.topic.as_ref()) {
                 *at = self.now;

@@ -31,6 +31,7 @@ mod group;
 mod group_of_brokers;
 mod holdings;
 mod json;
+mod keep_order;
 mod light;
 mod lite;
 mod metrics;

@@ -54,7 +54,10 @@ impl AdminClient {
     /// The state of a topic's list, for which one master asks the others; `None` if it does not keep its order.
     pub async fn order_status(&self, topic: &TopicName) -> Result<Option<OrderStatus>, OrderError> {
         let (route, mut failure, mut is_plain) = (self.route(topic).await?, None, false);
-        for master in route.masters() {
+        let (mut masters, list) = (route.masters(), route.data.queue_list.as_ref());
+        // A group outside the list may have an outdated plan.
+        masters.sort_by_key(|one| list.is_none_or(|it| !it.queues.contains_key(one.label())));
+        for master in masters {
             let request = Command::request(GET_ORDER).with_ext("topic", topic.to_string());
             let asked =
                 async { (self.fetch(master.address()?, request, OrderStatus::from_json)).await };
@@ -63,7 +66,7 @@ impl AdminClient {
                 Err(it)
                     if it.is_unsupported() || it.code() == Some(response_code::QUERY_NOT_FOUND) =>
                 {
-                    is_plain = route.data.queue_list.is_none();
+                    is_plain = list.is_none();
                 }
                 Err(error) => failure = Some(error),
             }

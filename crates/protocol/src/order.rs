@@ -35,8 +35,10 @@ pub fn is_kept(attributes: &BTreeMap<String, String>) -> bool {
 
 /// The queues among which producers choose.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct QueueList {
+    /// When the first version was fixed, in milliseconds since 1970. It tells a list from one that was given up.
+    pub fixed_at: i64,
     /// 0 until the list is fixed.
     pub version: u64,
     /// The queues.

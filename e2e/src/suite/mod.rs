@@ -19,6 +19,7 @@ pub(crate) mod lifecycle;
 mod lite;
 mod lite_limits;
 pub(crate) mod migration;
+mod order;
 mod quotas;
 mod security;
 mod sql;
@@ -123,6 +124,8 @@ pub enum Suite {
     Lite,
     /// The same through more faults, their expiry, a restore and an upgrade.
     LiteOthers,
+    /// Topics that keep their order, through changes of their queues, kills, an outage and an upgrade.
+    Order,
     /// A Java 4.9 master and slave that our group takes over from, under the official client.
     Migrate,
     /// The same from other releases, through faults, and by the other routes.
@@ -248,9 +251,10 @@ impl Suite {
             Self::Retention => names(retention::CORE),
             Self::RetentionOthers => names(retention::OTHERS),
             Self::Lifecycle => names(&lifecycle::usual()?),
-            Self::LifecycleOthers => names(&lifecycle::others()),
+            Self::LifecycleOthers => names(&lifecycle::others()?),
             Self::Quotas => quotas::tests(),
             Self::Lite => lite::tests(),
+            Self::Order => names(order::TESTS),
             Self::LiteOthers => names(lite::OTHERS),
             Self::Migrate => migration::tests(),
             Self::MigrateOthers => migration::other_tests(),
@@ -316,7 +320,7 @@ impl Suite {
             Self::SwapTransactions => swap::transactions::run(against, log)?,
             Self::SwapLight => swap::light::run(against, log)?,
             Self::Lifecycle => lifecycle::run(lifecycle::usual()?, chosen)?,
-            Self::LifecycleOthers => lifecycle::run(lifecycle::others(), chosen)?,
+            Self::LifecycleOthers => lifecycle::run(lifecycle::others()?, chosen)?,
             Self::Charts => kubernetes::charts::run(chosen)?,
             Self::Kubernetes | Self::KubernetesSoak => kubernetes::run(self, chosen)?,
             Self::KubernetesTools => kubernetes::prepare()?,
@@ -336,6 +340,7 @@ impl Suite {
             Self::RetentionOthers => archive::run(retention::OTHERS, chosen),
             Self::Quotas => quotas::run(chosen)?,
             Self::Lite => lite::run(chosen),
+            Self::Order => order::run(chosen),
             Self::LiteOthers => lite::run_others(chosen),
             Self::Migrate | Self::MigrateOthers => migration::run(chosen),
         };

@@ -370,3 +370,19 @@ async fn a_connection_beyond_the_bound_is_closed_and_a_free_seat_taken_again() {
     );
     assert_eq!(code(&mut stage, vec![message("t", "id")]).await, Code::Ok);
 }
+
+#[tokio::test]
+async fn a_send_that_is_refused_for_its_list_is_routed_again_with_the_new_stamp() {
+    let mut stage = Stage::new().await;
+    stage.fake.set(|state| state.list_version = Some(1));
+    assert_eq!(code(&mut stage, vec![message("t", "1")]).await, Code::Ok);
+    stage.fake.set(|state| {
+        state.list_version = Some(2);
+        state.send_code = Some(14);
+        state.send_remark = Some(rmq_protocol::order::CHANGING);
+    });
+    assert_eq!(code(&mut stage, vec![message("t", "2")]).await, Code::Ok);
+    let state = stage.fake.state();
+    let stamps: Vec<_> = state.sent.iter().map(|it| it.stamp.as_deref()).collect();
+    assert_eq!(stamps, ["1", "1", "2"].map(Some));
+}

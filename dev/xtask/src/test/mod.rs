@@ -122,6 +122,7 @@ const QUOTAS: Step = Step::suite("clients under quotas", "quotas").in_turn(Turn:
 const LITE: Step = Step::suite("lite topics through faults", "lite").in_turn(Turn::Alone);
 const LITE_OTHERS: Step =
     Step::suite("lite topics, other faults", "lite-others").in_turn(Turn::Alone);
+const ORDER: Step = Step::suite("order through scaling", "order").in_turn(Turn::Alone);
 const LITE_LIMITS: Step = Step::suite("lite topics, expiry and limits", "lite-limits");
 const MIGRATE: Step = Step::suite("migration from Java 4.9", "migrate").in_turn(Turn::Alone);
 const MIGRATE_OTHERS: Step =
@@ -206,6 +207,7 @@ const REST: &[Step] = &[
     RETENTION_OTHERS,
     LIFECYCLE_OTHERS,
     LITE_OTHERS,
+    ORDER,
     MIGRATE_OTHERS,
     UNNOTICED,
     LITE_LIMITS,

@@ -4,6 +4,7 @@
 //
 // It records each send and delivery in the format that the runner's unnoticed/journal.rs reads, and stops sending
 // when the file UNTIL exists. A topic whose name ends in -ordered is sent by key and has two orderly consumers.
+// One that ends in -keyed has one such consumer, and the keys and the pace that Journal.java describes.
 // A topic's consumer group has the same name.
 package main
 
@@ -12,6 +13,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -45,11 +47,11 @@ func main() {
 	l := load{strings.Split(os.Args[1], ";"), log.New(file, "", 0), os.Args[3]}
 	for _, topic := range os.Args[4:] {
 		ordered := strings.HasSuffix(topic, "-ordered")
-		l.consume(topic, 0, ordered)
+		l.consume(topic, 0, ordered || keyed(topic))
 		if ordered {
 			l.consume(topic, 1, ordered)
 		}
-		go l.produce(topic, ordered)
+		go l.produce(topic, ordered || keyed(topic))
 	}
 	fmt.Println("started")
 	time.Sleep(lifetime)
@@ -64,6 +66,9 @@ func (l load) consume(topic string, number int, ordered bool) {
 		for _, m := range messages {
 			began := now()
 			time.Sleep(work)
+			if keyed(topic) && exists(filepath.Join(filepath.Dir(l.until), "crawl")) {
+				time.Sleep(3 * time.Second)
+			}
 			l.journal.Printf("handled\t%s\t%s\t%d\t%d\t%d\t%d", topic, m.Body, m.Queue.QueueId, began, now(), number)
 		}
 		return consumer.ConsumeSuccess, nil
@@ -82,9 +87,13 @@ func (l load) produce(topic string, ordered bool) {
 	must(err)
 	must(p.Start())
 	for number := 0; !exists(l.until); number++ {
+		key, pause := number%keys, pace
+		if keyed(topic) {
+			key, pause = number/2%[]int{16, 1000}[number%2], 20*time.Millisecond
+		}
 		message := primitive.NewMessage(topic, []byte(strconv.Itoa(number)))
 		if ordered {
-			message.WithShardingKey(strconv.Itoa(number % keys))
+			message.WithShardingKey(strconv.Itoa(key))
 		}
 		began, failure := now(), ""
 		if result, err := p.SendSync(context.Background(), message); err != nil {
@@ -92,10 +101,14 @@ func (l load) produce(topic string, ordered bool) {
 		} else if result.Status != primitive.SendOK {
 			failure = fmt.Sprintf("the send's status is %d", result.Status)
 		}
-		l.journal.Printf("sent\t%s\t%d\t%d\t%d\t%d\t%s", topic, number, number%keys, began, now(), failure)
-		time.Sleep(pace)
+		l.journal.Printf("sent\t%s\t%d\t%d\t%d\t%d\t%s", topic, number, key, began, now(), failure)
+		time.Sleep(pause)
 	}
 	l.journal.Printf("stopped\t%s", topic)
+}
+
+func keyed(topic string) bool {
+	return strings.HasSuffix(topic, "-keyed")
 }
 
 func now() int64 {

@@ -18,6 +18,7 @@ use rmq_protocol::header::{
 };
 use rmq_protocol::message::Record;
 use rmq_protocol::message::properties::{self, names};
+use rmq_protocol::order::{GET_ORDER, OrderPhase, OrderStatus};
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use rmq_types::light;
 use std::collections::BTreeMap;
@@ -135,6 +136,12 @@ impl Clients {
         Ok(groups)
     }
 
+    /// The state of a topic's fixed list of queues.
+    pub(super) fn order(&self, master: &str, topic: &str) -> anyhow::Result<OrderStatus> {
+        let asked = Command::request(GET_ORDER).with_ext("topic", topic);
+        Ok(OrderStatus::from_json(&self.ask(master, asked, &[])?.body)?)
+    }
+
     /// Fails while a queue of the shape is missing.
     pub(super) fn routes(&self, shape: &Shape) -> anyhow::Result<Routes> {
         let mut routes = Routes::new();
@@ -149,6 +156,16 @@ impl Clients {
             .flat_map(|topic| queues_of(shape, topic))
         {
             anyhow::ensure!(routes.contains_key(&queue), "no route has {queue:?}");
+            if let (true, 0, Some(topic)) = (shape.keeps_order, queue.id, queue.source.topic()) {
+                let order = self.order(&routes[&queue], topic.name())?;
+                let list = shape.list_of(topic).into_iter();
+                let list = list.map(|(group, queues)| (group_name(group), u32::from(queues)));
+                let is_open = matches!(order.phase, OrderPhase::Stable | OrderPhase::Draining);
+                anyhow::ensure!(
+                    is_open && list.eq(order.queues.clone()),
+                    "{topic:?} has {order:?}"
+                );
+            }
         }
         Ok(routes)
     }

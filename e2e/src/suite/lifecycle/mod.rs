@@ -42,6 +42,15 @@ const USUAL: ([u64; 4], usize) = ([1, 2, 3, 4], 6);
 const CHOSEN: &[&str] = &[
     "ArchiveOn ShortenRetention(Orders) Start ArchiveOff LengthenRetention(Orders) Send(Plain,Orders) Expire Restart",
 ];
+/// Lives that join the long run, in which a barrier meets other changes while messages wait on both of its sides.
+const IN_ORDER: &[&str] = &[
+    "ArchiveOn Start KeepOrder Send(Ordered,Orders) Send(Timer,Orders) AddGroup Send(Ordered,Orders) Kill Quota Restore \
+     Read Send(Batch,Orders) MoveTopic(Orders) Send(Ordered,Orders) Promote",
+    "AddReplica AddGroup KeepOrder Start Send(Ordered,Orders) AddQueues(Orders) Send(Ordered,Orders) Kill SecurityOn \
+     Read Send(Ordered,Orders) Send(Transactional,Orders) RemoveQueues(Orders) Send(Ordered,Orders) Expire",
+    "AddGroup Start Send(Lite,Sessions) Upgrade KeepOrder Read MoveTopic(Sessions) Send(Lite,Sessions) \
+     MoveTopic(Orders) MoveTopic(Audit) Read RemoveGroup Send(Ordered,Audit) DeleteConsumer(Pullers) CreateConsumer(Pullers)",
+];
 /// The seed and the changes of the long run, which covers every pair.
 const LONG: (u64, usize) = (1, 1000);
 
@@ -143,8 +152,12 @@ pub(super) fn usual() -> anyhow::Result<Vec<(String, Life)>> {
     ))
 }
 
-pub(super) fn others() -> Vec<(String, Life)> {
-    named(Draw::new(LONG.0, true).lives(LONG.1))
+pub(super) fn others() -> anyhow::Result<Vec<(String, Life)>> {
+    let mut lives = Draw::new(LONG.0, true).lives(LONG.1);
+    for steps in IN_ORDER {
+        lives.push(steps.parse()?);
+    }
+    Ok(named(lives))
 }
 
 fn named(lives: impl IntoIterator<Item = Life>) -> Vec<(String, Life)> {

@@ -187,6 +187,8 @@ pub(super) struct Model {
     pub(super) shape: Shape,
     /// In the order of their sends. A lite message, a retry and a dead letter have the number of their original.
     pub(super) messages: Vec<Message>,
+    /// The number of messages at each change of a topic's fixed list of queues.
+    barriers: Vec<(Topic, usize)>,
 }
 
 impl Model {
@@ -194,6 +196,7 @@ impl Model {
         Self {
             shape,
             messages: Vec::new(),
+            barriers: Vec::new(),
         }
     }
 
@@ -228,6 +231,24 @@ impl Model {
         (source, number): (Source, u64),
         progress: Progress,
     ) -> Result<(), String> {
+        for (_, count) in self
+            .barriers
+            .iter()
+            .filter(|it| source == Source::Topic(it.0))
+        {
+            let (before, behind) = self.messages.split_at(*count);
+            let is_overtaken = |it: &&Message| {
+                it.queue.source == source
+                    && it.is_ordered
+                    && it.is_promised(&self.shape)
+                    && it.progress.get(&consumer) == Some(&Progress::Owed)
+            };
+            if behind.iter().any(|it| it.number == number && it.is_ordered)
+                && let Some(old) = before.iter().find(is_overtaken)
+            {
+                return Err(format!("{consumer:?} got message {number} before {old:?}"));
+            }
+        }
         let mut all = self.messages.iter_mut();
         match all.find(|it| it.number == number && it.queue.source == source) {
             Some(message) if message.fate != Fate::Deleted => {
@@ -253,6 +274,11 @@ impl Model {
     /// `is_confirmed`: the administrator has accepted the loss of what this very change takes away.
     pub(super) fn change(&mut self, change: Change, to: Shape, is_confirmed: bool) {
         let from = std::mem::replace(&mut self.shape, to);
+        for topic in Topic::ALL {
+            if from.keeps_order && from.list_of(topic) != to.list_of(topic) {
+                self.barriers.push((topic, self.messages.len()));
+            }
+        }
         for message in &mut self.messages {
             let Queue { source, group, .. } = message.queue;
             let (is_history, has_lapsed) =

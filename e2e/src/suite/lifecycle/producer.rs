@@ -11,6 +11,7 @@ use crate::suite::fixtures::wire::field;
 use anyhow::Context as _;
 use rmq_protocol::header::{EndTransaction, SendBack, SendMessageV2};
 use rmq_protocol::message::{BatchItem, OffsetId, batch, sys_flag};
+use rmq_protocol::order::STAMP;
 use rmq_protocol::remoting::{Command, request_code};
 use std::ops::RangeFrom;
 
@@ -32,15 +33,22 @@ impl Clients {
     ) -> anyhow::Result<()> {
         let is_several = matches!(kind, Kind::Batch | Kind::Ordered | Kind::Lite);
         let numbers: Vec<u64> = numbers.take(if is_several { SEVERAL } else { 1 }).collect();
+        // Stamped as by a proxy, which spares the life the pause of remoting producers.
+        let order = (model.shape.keeps_order).then(|| self.order(master, queue.source.name()));
+        let version = order.transpose()?.map(|it| it.version);
+        let store = |send: Command| match version {
+            Some(version) => self.store(master, send.with_ext(STAMP, version.to_string())),
+            None => self.store(master, send),
+        };
         if kind == Kind::Batch {
-            let first = self.store(master, batch_of(queue, &numbers))?.offset;
+            let first = store(batch_of(queue, &numbers))?.offset;
             for (number, offset) in numbers.into_iter().zip(first..) {
                 model.acknowledge(number, queue, Stage::At(offset));
             }
             return Ok(());
         }
         for number in numbers {
-            let receipt = self.store(master, single(queue, kind, number))?;
+            let receipt = store(single(queue, kind, number))?;
             let stage = match kind {
                 Kind::Delayed | Kind::Timer => Stage::Due,
                 Kind::Transactional => Stage::Open(receipt),

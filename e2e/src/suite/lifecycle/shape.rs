@@ -54,6 +54,7 @@ pub(crate) struct Shape {
     pub(crate) retains_by_default: bool,
     pub(crate) has_quotas: bool,
     pub(super) is_tuned: bool,
+    pub(super) keeps_order: bool,
     pub(crate) is_secured: bool,
     /// Whether the previous release runs.
     pub(crate) is_earlier: bool,
@@ -80,6 +81,12 @@ impl Shape {
         (0..self.groups).filter(move |group| {
             topic.is_some_and(|topic| topic.group.is_none_or(|only| only == *group))
         })
+    }
+
+    /// Each of those groups with its number of queues.
+    pub(super) fn list_of(self, topic: Topic) -> Vec<(u8, u8)> {
+        let queues = self.topic(topic).map_or(0, |it| it.queues);
+        self.groups_of(topic).map(|group| (group, queues)).collect()
     }
 
     /// Whether a topic has a retention here, and none in `other`.
@@ -109,6 +116,11 @@ impl Shape {
             spec["writeQueues"] = shape.queues.into();
             if let Some(group) = shape.group {
                 spec["groups"] = json!([group]);
+            }
+            if self.keeps_order {
+                spec["keepOrder"] = true.into();
+                spec["allowPause"] = true.into();
+                spec["groups"] = self.groups_of(topic).collect();
             }
             if let Some(retention) = shape.retention.text() {
                 spec["retention"] = retention.into();
@@ -179,6 +191,7 @@ impl Shape {
             }
             Change::RetainByDefault => self.retains_by_default = is_archived,
             Change::Quota => self.has_quotas = !self.has_quotas,
+            Change::KeepOrder => self.keeps_order = !self.is_earlier,
             Change::Tune => self.is_tuned = !self.is_tuned,
             Change::ArchiveOn => self.archive = self.archive.or(Some(0)),
             Change::ArchiveOff => {
@@ -232,6 +245,7 @@ impl Course {
             retains_by_default: false,
             has_quotas: false,
             is_tuned: false,
+            keeps_order: false,
             is_secured: false,
             is_earlier,
             topics: [Some(TopicShape::NEW); 3],

@@ -95,6 +95,8 @@ pub(crate) enum Change {
     CreateConsumer(Consumer),
     LengthenRetention(Topic),
     ShortenRetention(Topic),
+    /// Sets `keepOrder` on all topics. Only chosen lives have it, because a list changes only between two reads.
+    KeepOrder,
     /// Sets `spec.archive.retention`.
     RetainByDefault,
     /// Sets the quotas of topics and consumer groups, or removes them.
@@ -288,7 +290,7 @@ impl FromStr for Life {
     type Err = anyhow::Error;
 
     fn from_str(text: &str) -> anyhow::Result<Self> {
-        let mut known = vec![Step::Start, Step::Read];
+        let mut known = vec![Step::Start, Step::Read, Step::Change(Change::KeepOrder)];
         known.extend(Change::all().into_iter().map(Step::Change));
         known.extend(Event::ALL.map(Step::Event));
         for topic in Topic::ALL {

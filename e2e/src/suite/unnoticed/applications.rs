@@ -37,6 +37,15 @@ const CLIENTS: [(Library, &[&str]); 4] = [
     (Library::JavaGrpc, &["grpc-plain", "grpc-fifo"]),
 ];
 
+/// Topics with 1,000 keys and one orderly consumer each. The keys of the last are lite topics.
+pub(crate) const KEYED_TOPICS: [&str; 5] = [
+    "java5-keyed",
+    "java4-keyed",
+    "go-keyed",
+    "grpc-keyed",
+    "lite-keyed",
+];
+
 /// The clients of [`Applications::start_signed`]: one for each protocol.
 const SIGNING_CLIENTS: [(Library, &[&str]); 2] = [
     (Library::Java5, &["java5-plain"]),
@@ -181,6 +190,48 @@ impl Applications {
         Self::start_clients(&[(Library::Of(release), topics)], endpoints, login)
     }
 
+    /// As [`Self::start`], on topics that exist. The start of a topic's name selects its library, and those of one
+    /// library must follow each other.
+    pub(crate) fn start_on(topics: &[&'static str], endpoints: &Endpoints) -> anyhow::Result<Self> {
+        let library_of = |topic: &str| match topic.split('-').next() {
+            Some("java5") => Library::Java5,
+            Some("java4") => Library::Java4,
+            Some("go") => Library::Go,
+            _ => Library::JavaGrpc,
+        };
+        let clients = topics.chunk_by(|one, next| library_of(one) == library_of(next));
+        let clients: Vec<_> = clients.map(|it| (library_of(it[0]), it)).collect();
+        Self::start_clients(&clients, endpoints, None)
+    }
+
+    /// Waits until each keyed topic has so many more acknowledged sends.
+    pub(crate) fn await_sends(&mut self, count: usize) -> anyhow::Result<()> {
+        let moment = now();
+        self.await_all("more acknowledged sends", |topic, history| {
+            let recent = history.acknowledged().filter(|it| it.began > moment);
+            !KEYED_TOPICS.contains(&topic) || recent.count() >= count
+        })
+    }
+
+    /// As [`Self::through`], while the consumers of keyed topics crawl: from `sends` before `act` to as many after it.
+    pub(crate) fn through_backlog(
+        &mut self,
+        event: &'static str,
+        sends: usize,
+        act: impl FnOnce() -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        if self.windows.is_empty() {
+            self.through("the start", Duration::ZERO, || Ok(None))?;
+        }
+        let mark = self.folder.join("crawl");
+        std::fs::write(&mark, "")?;
+        self.await_sends(sends)?;
+        act().context(event)?;
+        self.await_sends(sends)?;
+        std::fs::remove_file(mark)?;
+        self.through(event, Duration::ZERO, || Ok(None))
+    }
+
     /// The topics in use. Each has a consumer group of its name.
     pub(crate) fn topics(&self) -> &[&'static str] {
         &self.topics
@@ -314,7 +365,7 @@ impl Applications {
     pub(super) fn await_flow(&mut self) -> anyhow::Result<()> {
         let moment = now();
         self.await_all("new messages of every key", |_, history| {
-            history.keys_flowing_since(moment) == KEYS
+            history.keys_flowing_since(moment) >= KEYS
         })
     }
 
@@ -332,7 +383,8 @@ impl Applications {
 
     fn report(&self, window: &Window) -> EventReport {
         let figures = self.topics.iter().filter_map(|topic| {
-            let is_ordered = has_two_consumers(topic) || is_fifo(topic);
+            let is_ordered =
+                has_two_consumers(topic) || is_fifo(topic) || KEYED_TOPICS.contains(topic);
             let history = self.journal.of(topic)?;
             Some(Figures::of(topic, is_ordered, history, window))
         });

@@ -13,7 +13,7 @@ mod ours;
 use super::{Case, Chosen, Outcome};
 use ours::Ours;
 
-pub(crate) use applications::{Applications, Endpoints, Login};
+pub(crate) use applications::{Applications, Endpoints, KEYED_TOPICS, Login};
 pub use compare::{GapsOptions, compare_gaps};
 pub(crate) use events::{AFTERMATH, ROUTE_REFRESH};
 pub(crate) use figures::EventReport;

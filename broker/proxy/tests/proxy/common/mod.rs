@@ -20,6 +20,7 @@ use rmq_protocol::header::{
     PopMessageResponse, SendBack, SendMessageResponse, SendMessageV2,
 };
 use rmq_protocol::message::Record;
+use rmq_protocol::order::{QueueList, STAMP};
 use rmq_protocol::remoting::{Command, request_code as req, response_code as resp};
 use rmq_proxy::proto::v2::messaging_service_client::MessagingServiceClient;
 use rmq_proxy::proto::v2::{self, Code};
@@ -78,6 +79,7 @@ pub(crate) struct Sent {
     pub code: i32,
     pub queue: i32,
     pub properties: String,
+    pub stamp: Option<String>,
     pub body: Vec<u8>,
 }
 
@@ -118,6 +120,8 @@ pub(crate) struct State {
     pub moved: Option<&'static str>,
     /// The group of which only a replica is there.
     pub masterless: Option<&'static str>,
+    /// The version of every topic's fixed list.
+    pub list_version: Option<u64>,
     pub routes_asked: usize,
     /// Addresses nobody listens at.
     pub down: Vec<String>,
@@ -207,7 +211,14 @@ impl Fake {
         if !self.state().topics.contains_key(topic) {
             return Command::response(0, resp::TOPIC_NOT_EXIST).with_remark("no route");
         }
+        let version = self.state().list_version;
+        let queues = self.brokers.iter().map(|it| (it.0.to_owned(), 4)).collect();
         let data = TopicRouteData {
+            queue_list: version.map(|version| QueueList {
+                fixed_at: 1,
+                version,
+                queues,
+            }),
             broker_datas: self.broker_datas(),
             queue_datas: self
                 .brokers
@@ -258,6 +269,7 @@ impl Fake {
             code = state.send_code.take().unwrap_or(code);
             offset = state.sent.len() as i64;
             state.sent.push(Sent {
+                stamp: cmd.ext.get(STAMP).map(str::to_owned),
                 addr: addr.to_owned(),
                 code: cmd.code,
                 queue: header.queue_id,

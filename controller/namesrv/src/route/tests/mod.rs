@@ -4,6 +4,7 @@ mod answers;
 mod expiry;
 mod golden;
 mod leaving;
+mod listed;
 mod random;
 mod rules;
 mod topics;

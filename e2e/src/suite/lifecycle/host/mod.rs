@@ -167,6 +167,9 @@ impl Host {
                 self.forget_incarnation()?;
                 self.restart(to, attempt)?;
             }
+            Change::MoveTopic(_) | Change::AddQueues(_) if to.keeps_order => {
+                self.restart(to, attempt)?
+            }
             // `up` opens the topic on its new group, and leaves the old ones as they are.
             Change::MoveTopic(topic) => {
                 self.restart(to, attempt)?;
@@ -222,6 +225,9 @@ fn commands(change: Change, to: &Shape, attempt: Attempt) -> Vec<String> {
     let queues = topic.map_or(0, |it| it.queues);
     let retention = topic.and_then(|it| it.retention.text()).unwrap_or_default();
     vec![match change {
+        Change::RemoveQueues(_) if to.keeps_order => {
+            format!("topic scale {name} -q {queues} --no-wait {yes}")
+        }
         Change::AddQueues(_) | Change::RemoveQueues(_) => {
             format!("topic alter {name} -q {queues} {yes}")
         }

@@ -8,7 +8,8 @@ import org.apache.rocketmq.client.apis.ClientServiceProvider;
 import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
 import org.apache.rocketmq.client.apis.consumer.ConsumeResult;
 import org.apache.rocketmq.client.apis.consumer.FilterExpression;
-import org.apache.rocketmq.client.apis.consumer.PushConsumerBuilder;
+import org.apache.rocketmq.client.apis.consumer.LitePushConsumer;
+import org.apache.rocketmq.client.apis.consumer.MessageListener;
 import org.apache.rocketmq.client.apis.message.MessageBuilder;
 import org.apache.rocketmq.client.apis.producer.Producer;
 import rmq.e2e.steady.Journal;
@@ -18,7 +19,8 @@ import rmq.e2e.steady.Journal;
  *
  * <pre>GrpcLoad PROXY JOURNAL UNTIL TOPIC...</pre>
  *
- * A topic whose name ends in {@code -fifo} gets FIFO messages. A topic's consumer group has the same name.
+ * A topic whose name ends in {@code -fifo} or {@code -keyed} gets FIFO messages, unless it begins with {@code lite-}.
+ * A topic's consumer group has the same name.
  */
 public final class GrpcLoad {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
@@ -43,22 +45,36 @@ public final class GrpcLoad {
     }
 
     private static void start(ClientConfiguration configuration, Journal journal, String topic) throws Exception {
-        PushConsumerBuilder consumer = PROVIDER.newPushConsumerBuilder()
-            .setClientConfiguration(configuration)
-            .setConsumerGroup(topic)
-            .setSubscriptionExpressions(Map.of(topic, FilterExpression.SUB_ALL))
-            .setMessageListener(message -> {
-                byte[] body = new byte[message.getBody().remaining()];
-                message.getBody().duplicate().get(body);
-                // This client does not show a message's queue.
-                journal.consume(topic, 0, 0, body);
-                return ConsumeResult.SUCCESS;
-            });
-        retry(consumer::build);
+        MessageListener listener = message -> {
+            byte[] body = new byte[message.getBody().remaining()];
+            message.getBody().duplicate().get(body);
+            // This client does not show a message's queue.
+            journal.consume(topic, 0, 0, body);
+            return ConsumeResult.SUCCESS;
+        };
+        boolean lite = topic.startsWith("lite-");
+        if (lite) {
+            LitePushConsumer consumer = retry(PROVIDER.newLitePushConsumerBuilder()
+                .setClientConfiguration(configuration)
+                .setConsumerGroup(topic)
+                .bindTopic(topic)
+                .setMessageListener(listener)::build);
+            for (int key = 0; key < Journal.MANY_KEYS; key++) {
+                consumer.subscribeLite("key-" + key);
+            }
+        } else {
+            retry(PROVIDER.newPushConsumerBuilder()
+                .setClientConfiguration(configuration)
+                .setConsumerGroup(topic)
+                .setSubscriptionExpressions(Map.of(topic, FilterExpression.SUB_ALL))
+                .setMessageListener(listener)::build);
+        }
         Producer producer = retry(PROVIDER.newProducerBuilder().setClientConfiguration(configuration).setTopics(topic)::build);
         journal.produce(topic, (key, body) -> {
             MessageBuilder message = PROVIDER.newMessageBuilder().setTopic(topic).setBody(body);
-            if (topic.endsWith("-fifo")) {
+            if (lite) {
+                message.setLiteTopic("key-" + key);
+            } else if (topic.endsWith("-fifo") || topic.endsWith("-keyed")) {
                 message.setMessageGroup("key-" + key);
             }
             producer.send(message.build());

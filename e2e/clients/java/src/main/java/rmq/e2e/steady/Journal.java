@@ -15,6 +15,13 @@ import java.util.concurrent.locks.LockSupport;
  * {@code unnoticed/journal.rs} reads. It uses no client class, so that every Java client can share it.
  */
 public final class Journal {
+    /** The keys of a topic whose name ends in {@code -keyed}. */
+    public static final int MANY_KEYS = 1000;
+    /** Every second message of such a topic has one of these, so that a short backlog can be overtaken too. */
+    private static final int HOT_KEYS = 16;
+    private static final Duration KEYED_PACE = Duration.ofMillis(20);
+    /** What such a message takes while the file {@code crawl} exists. */
+    private static final Duration CRAWL = Duration.ofSeconds(3);
     private static final int KEYS = 8;
     private static final Duration PACE = Duration.ofMillis(50);
     /** Long enough for two consumers that own one queue to be seen working at the same time. */
@@ -39,12 +46,13 @@ public final class Journal {
 
     /** Starts a thread that sends numbered messages. It never repeats a send that failed. */
     public void produce(String topic, Sender sender) {
+        boolean keyed = topic.endsWith("-keyed");
         new Thread(() -> {
             for (long number = 0; !Files.exists(until); number++) {
                 while (Files.exists(until.resolveSibling("pause-" + topic))) {
                     LockSupport.parkNanos(PACE.toNanos());
                 }
-                int key = (int) (number % KEYS);
+                int key = (int) (keyed ? number / 2 % (number % 2 == 0 ? HOT_KEYS : MANY_KEYS) : number % KEYS);
                 long began = now();
                 String error = "";
                 try {
@@ -53,7 +61,7 @@ public final class Journal {
                     error = (e + (e.getCause() == null ? "" : ": " + e.getCause())).replaceAll("\\s+", " ");
                 }
                 write("sent", topic, number, key, began, now(), error);
-                LockSupport.parkNanos(PACE.toNanos());
+                LockSupport.parkNanos((keyed ? KEYED_PACE : PACE).toNanos());
             }
             write("stopped", topic);
         }).start();
@@ -62,7 +70,8 @@ public final class Journal {
     /** Handles one delivery. */
     public void consume(String topic, int consumer, int queue, byte[] body) {
         long began = now();
-        LockSupport.parkNanos(WORK.toNanos());
+        boolean crawls = topic.endsWith("-keyed") && Files.exists(until.resolveSibling("crawl"));
+        LockSupport.parkNanos((crawls ? CRAWL : WORK).toNanos());
         write("handled", topic, new String(body), queue, began, now(), consumer);
     }
 

@@ -17,7 +17,7 @@ import org.apache.rocketmq.common.message.Message;
  *
  * <pre>RemotingLoad NAMESRV JOURNAL UNTIL TOPIC...</pre>
  *
- * The end of a topic's name selects its clients: {@code -plain}, {@code -ordered}, {@code -pop},
+ * The end of a topic's name selects its clients: {@code -plain}, {@code -ordered}, {@code -keyed}, {@code -pop},
  * {@code -delayed}, {@code -timer} or {@code -tx}. A topic's consumer group has the same name.
  */
 public final class RemotingLoad {
@@ -37,7 +37,7 @@ public final class RemotingLoad {
     public static void main(String[] args) throws Exception {
         RemotingLoad load = new RemotingLoad(args[0], new Journal(args[1], args[2]));
         for (int i = 3; i < args.length; i++) {
-            if (args[i].endsWith("-ordered")) {
+            if (args[i].endsWith("-ordered") || args[i].endsWith("-keyed")) {
                 load.ordered(args[i]);
             } else {
                 load.unordered(args[i]);
@@ -76,7 +76,7 @@ public final class RemotingLoad {
     }
 
     private void ordered(String topic) throws Exception {
-        for (int number : new int[] {0, 1}) {
+        for (int number : topic.endsWith("-keyed") ? new int[] {0} : new int[] {0, 1}) {
             DefaultMQPushConsumer consumer = consumer(topic);
             // The 4.5 client gives all consumers of a process one id, and then refuses a second one of a group.
             consumer.setInstanceName(ProcessHandle.current().pid() + "-" + number);

@@ -40,9 +40,17 @@ spec:
             description: Desired permissions of a user.
             properties:
               cluster:
-                description: Name of the `RocketMQCluster`, in the same namespace.
+                description: Name of the `RocketMQCluster`.
                 maxLength: 40
                 minLength: 1
+                type: string
+              clusterNamespace:
+                description: >-
+                  Namespace of the cluster, whose `spec.teams` must list this object's. Defaults
+                  to the object's own. Immutable.
+                maxLength: 63
+                minLength: 1
+                nullable: true
                 type: string
               permissions:
                 description: What the user may or may not do.
@@ -131,6 +139,10 @@ spec:
             x-kubernetes-validations:
             - message: cluster is immutable
               rule: self.cluster == oldSelf.cluster
+            - message: clusterNamespace is immutable
+              rule: >-
+                has(self.clusterNamespace) == has(oldSelf.clusterNamespace) &&
+                (!has(self.clusterNamespace) || self.clusterNamespace == oldSelf.clusterNamespace)
             - message: user is immutable
               rule: self.user == oldSelf.user
           status:

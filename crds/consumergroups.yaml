@@ -52,9 +52,17 @@ spec:
                   every message.
                 type: boolean
               cluster:
-                description: Name of the `RocketMQCluster`, in the same namespace.
+                description: Name of the `RocketMQCluster`.
                 maxLength: 40
                 minLength: 1
+                type: string
+              clusterNamespace:
+                description: >-
+                  Namespace of the cluster, whose `spec.teams` must list this object's. Defaults
+                  to the object's own. Immutable.
+                maxLength: 63
+                minLength: 1
+                nullable: true
                 type: string
               deadLetterRetention:
                 description: |-
@@ -189,6 +197,10 @@ spec:
             x-kubernetes-validations:
             - message: cluster is immutable
               rule: self.cluster == oldSelf.cluster
+            - message: clusterNamespace is immutable
+              rule: >-
+                has(self.clusterNamespace) == has(oldSelf.clusterNamespace) &&
+                (!has(self.clusterNamespace) || self.clusterNamespace == oldSelf.clusterNamespace)
             - message: group is immutable
               rule: >-
                 has(self.group) == has(oldSelf.group) && (!has(self.group) || self.group ==

@@ -319,9 +319,9 @@ spec:
                     type: array
                   groups:
                     default: 2
-                    description: |-
-                      Number of broker groups. It can decrease by only one at a time, because each group is
-                      drained before it is removed.
+                    description: >-
+                      Number of broker groups. When it decreases, the last groups are drained and
+                      then removed.
                     format: int32
                     maximum: 128.0
                     minimum: 1.0
@@ -371,6 +371,14 @@ spec:
                         enum:
                         - Required
                         - Preferred
+                        type: string
+                      masterZone:
+                        description: >-
+                          Zone that masters return to after a failover or a rollout, if their group has a
+                          member there.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
                         type: string
                       spreadZones:
                         default: true
@@ -8206,6 +8214,105 @@ spec:
                     self.internalTls || (self.accessControl == 'Disabled' && self.tls.mode !=
                     'Required' && !has(self.tls.secretRef) && !has(self.tls.clientCertificates) &&
                     !self.tls.metrics)
+              teams:
+                description: |-
+                  Other namespaces that may declare topics, consumer groups, users and policies. Removing a grant
+                  disables its users and deletes nothing.
+                items:
+                  description: What one team may declare. An omitted ceiling does not limit it.
+                  properties:
+                    maxQueues:
+                      description: Maximum sum of the topics' `readQueues`.
+                      format: int32
+                      nullable: true
+                      type: integer
+                    maxRetention:
+                      description: Longest `retention` or `deadLetterRetention` that an object may ask for.
+                      maxLength: 24
+                      nullable: true
+                      pattern: ^([0-9]{1,5}d|([0-9]{1,5}d)?([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4})$
+                      type: string
+                    maxUsers:
+                      default: 10
+                      description: Maximum number of users.
+                      format: int32
+                      type: integer
+                    namespaces:
+                      description: The team's Kubernetes namespaces.
+                      items:
+                        maxLength: 63
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                      type: array
+                    prefix:
+                      description: >-
+                        The team owns all topics, consumer groups and users whose names begin with
+                        this, such as `orders-`.
+                      maxLength: 64
+                      pattern: ^[a-zA-Z0-9-]+[-%]$
+                      type: string
+                    quota:
+                      default: {}
+                      description: |-
+                        Limits of the whole team, as if it were one user. `topics` and `consumerGroups` count all under the prefix. The
+                        others cap the sums of the users' quotas; a user that omits one gets it divided by `maxUsers`.
+                      properties:
+                        connections:
+                          description: Connections on which the user may send or read.
+                          format: int32
+                          maximum: 1000000000.0
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        consumerGroups:
+                          description: Consumer groups that the user may have created.
+                          format: int32
+                          maximum: 1000000000.0
+                          minimum: 0.0
+                          nullable: true
+                          type: integer
+                        readBytesPerSecond:
+                          description: Bytes that the user may read per second, such as `10Mi`.
+                          maxLength: 24
+                          minimum: 1.0
+                          nullable: true
+                          pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        readMessagesPerSecond:
+                          description: Messages that the user may read per second.
+                          format: int32
+                          maximum: 1000000000.0
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        sendBytesPerSecond:
+                          description: Bytes that the user may send per second, such as `10Mi`.
+                          maxLength: 24
+                          minimum: 1.0
+                          nullable: true
+                          pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
+                          x-kubernetes-int-or-string: true
+                        sendMessagesPerSecond:
+                          description: Messages that the user may send per second.
+                          format: int32
+                          maximum: 1000000000.0
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        topics:
+                          description: Topics that the user may have created.
+                          format: int32
+                          maximum: 1000000000.0
+                          minimum: 0.0
+                          nullable: true
+                          type: integer
+                      type: object
+                  required:
+                  - namespaces
+                  - prefix
+                  type: object
+                maxItems: 512
+                type: array
               updateStrategy:
                 default:
                   autoPauseOnDegraded: true
@@ -8277,12 +8384,6 @@ spec:
               rule: >-
                 has(self.clusterName) == has(oldSelf.clusterName) && (!has(self.clusterName) ||
                 self.clusterName == oldSelf.clusterName)
-            - message: >-
-                brokers.groups can only decrease by one at a time, because each group is
-                drained first (unless scaleIn.policy is Force)
-              rule: >-
-                self.scaleIn.policy == 'Force' || self.brokers.groups >= oldSelf.brokers.groups
-                - 1
             - message: "imageCatalogRef selects the image: remove image.repository, image.tag and image.digest"
               rule: "!has(self.imageCatalogRef) || !has(self.image) || !(has(self.image.repository) || has(self.image.tag) || has(self.image.digest))"
             - message: >-
@@ -9131,9 +9232,37 @@ spec:
                     type: boolean
                 type: object
               selector:
-                description: Label selector of the broker pods, for autoscalers.
+                description: Label selector of the masters, one pod for each broker group, for autoscalers.
                 nullable: true
                 type: string
+              teams:
+                description: The grants in force, and what their teams use.
+                items:
+                  description: A grant that the operator has accepted.
+                  properties:
+                    message:
+                      description: What the operator cannot see or reach.
+                      nullable: true
+                      type: string
+                    namespaces:
+                      default: []
+                      description: The team's namespaces.
+                      items:
+                        type: string
+                      type: array
+                    prefix:
+                      default: ""
+                      description: The team's prefix.
+                      type: string
+                    used:
+                      additionalProperties:
+                        format: int64
+                        type: integer
+                      default: {}
+                      description: What the brokers hold under the prefix, by the name of its ceiling.
+                      type: object
+                  type: object
+                type: array
               version:
                 description: Current and target versions of the servers.
                 nullable: true

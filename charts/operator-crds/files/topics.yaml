@@ -53,10 +53,24 @@ spec:
           spec:
             description: Desired state of a topic.
             properties:
+              allowPause:
+                description: |-
+                  Lets every change of the fixed list refuse remoting producers for up to 35 s. Otherwise each
+                  such change waits for the annotation `rocketmq.rs/allow-pause`.
+                nullable: true
+                type: boolean
               cluster:
-                description: Name of the `RocketMQCluster`, in the same namespace.
+                description: Name of the `RocketMQCluster`.
                 maxLength: 40
                 minLength: 1
+                type: string
+              clusterNamespace:
+                description: >-
+                  Namespace of the cluster, whose `spec.teams` must list this object's. Defaults
+                  to the object's own. Immutable.
+                maxLength: 63
+                minLength: 1
+                nullable: true
                 type: string
               deletionPolicy:
                 default: Retain
@@ -79,6 +93,12 @@ spec:
                   type: integer
                 maxItems: 128
                 type: array
+              keepOrder:
+                description: |-
+                  Gives the topic a fixed list of queues, so that outages and scaling reorder no key. New broker
+                  groups then join it only through `groups`. If omitted, the brokers' setting stays.
+                nullable: true
+                type: boolean
               liteTopicExpiry:
                 description: |-
                   With `type: Lite`: how long after its last message a lite topic is deleted, consumed or not.
@@ -187,6 +207,10 @@ spec:
             x-kubernetes-validations:
             - message: cluster is immutable
               rule: self.cluster == oldSelf.cluster
+            - message: clusterNamespace is immutable
+              rule: >-
+                has(self.clusterNamespace) == has(oldSelf.clusterNamespace) &&
+                (!has(self.clusterNamespace) || self.clusterNamespace == oldSelf.clusterNamespace)
             - message: topic is immutable
               rule: >-
                 has(self.topic) == has(oldSelf.topic) && (!has(self.topic) || self.topic ==
@@ -314,6 +338,36 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              order:
+                description: The fixed list of queues, and how far its change is. Present with `keepOrder`.
+                nullable: true
+                properties:
+                  blockedBy:
+                    default: []
+                    description: Consumer groups that still read the old part.
+                    items:
+                      type: string
+                    type: array
+                  brokers:
+                    default: []
+                    description: Names of the broker groups in the list.
+                    items:
+                      type: string
+                    type: array
+                  phase:
+                    default: ""
+                    description: "`Fixing`, `Stable`, `Waiting`, `Closing` or `Draining`."
+                    type: string
+                  remotingProducers:
+                    default: false
+                    description: Whether the topic has remoting producers, which a change would pause.
+                    type: boolean
+                  version:
+                    default: 0
+                    description: Version of the list, which every change raises.
+                    format: int64
+                    type: integer
+                type: object
               shrinking:
                 description: >-
                   Broker groups that keep more than `spec.readQueues` queues readable until those

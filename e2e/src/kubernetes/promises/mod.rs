@@ -35,6 +35,7 @@ mod moves;
 mod objects;
 mod operations;
 mod operators;
+mod order;
 mod outside;
 mod overlap;
 mod platform;
@@ -333,6 +334,16 @@ pub(super) const LATE: &[Promise] = &[
         "lifecycle-confirmations",
         "dead letters, history and topics without a reader go only when they are given up",
         lifecycle::confirmations,
+    ),
+    promise(
+        "lifecycle-order",
+        "official clients keep the order of 1,000 keys from two groups to three to one, while the operator is killed",
+        order::under_load,
+    ),
+    promise(
+        "lifecycle-reversals",
+        "a scaling that is reversed at any stage ends cleanly, and any group can leave a fixed list",
+        order::reversals,
     ),
     promise(
         "lifecycle-history",

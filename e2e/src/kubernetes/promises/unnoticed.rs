@@ -77,14 +77,17 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
 
 fn pods(group: &Group<'_>, component: &str) -> anyhow::Result<Vec<Value>> {
     let cluster = &group.cluster;
-    let labels = format!("rocketmq.rs/cluster={NAME},app.kubernetes.io/component={component}");
+    let labels = format!(
+        "rocketmq.rs/cluster={},app.kubernetes.io/component={component}",
+        cluster.name()
+    );
     let pods = cluster.kube.list(cluster.namespace(), "pods", &labels)?;
     anyhow::ensure!(!pods.is_empty(), "no pod has the labels {labels}");
     Ok(pods)
 }
 
 /// The clients cannot resolve the cluster's DNS names, so they are given the addresses behind them.
-fn endpoints(group: &Group<'_>) -> anyhow::Result<Endpoints> {
+pub(super) fn endpoints(group: &Group<'_>) -> anyhow::Result<Endpoints> {
     let addresses = |component, port: u16| {
         let pods = pods(group, component)?;
         let ips = pods

@@ -145,7 +145,7 @@ impl World {
             Event::Send(producer, key) => self.send(producer, key),
             Event::Refresh(_, at) if self.members[at].order.plan.list.version == 0 => {}
             Event::Refresh(producer, at) => {
-                self.routes[producer] = self.members[at].order.plan.list.clone()
+                self.routes[producer] = self.members[at].order.plan.list.clone();
             }
             Event::Read(reader, at, id) => self.read(reader, at, id),
             Event::Wish(counts) => self.wish(counts),

@@ -168,7 +168,7 @@ impl Host {
                 self.restart(to, attempt)?;
             }
             Change::MoveTopic(_) | Change::AddQueues(_) if to.keeps_order => {
-                self.restart(to, attempt)?
+                self.restart(to, attempt)?;
             }
             // `up` opens the topic on its new group, and leaves the old ones as they are.
             Change::MoveTopic(topic) => {

@@ -37,7 +37,7 @@ userIds: auto
 
 rbac:
   # Whether to create the roles and their bindings. In the modes `own` and `namespaces`, the only
-  # cluster-wide permissions are `rbac.readStorageClasses` and `rbac.readNodes`.
+  # cluster-wide permissions are `rbac.readStorageClasses`, `rbac.readNodes` and `rbac.retainVolumes`.
   create: true
   # Whether the operator may read StorageClasses, to check that a volume can be expanded before it
   # tries.
@@ -45,6 +45,9 @@ rbac:
   # Whether the operator may read Nodes and PersistentVolumes, to move masters off a node before it is
   # drained and to replace members on lost nodes. Without this, a master hands over when it is evicted.
   readNodes: true
+  # Whether the operator may also patch PersistentVolumes, to keep the old volume of a broker that has
+  # moved. It needs `rbac.readNodes`. Without it, a move needs `brokers.storage.retainPolicy: Delete`.
+  retainVolumes: true
   # Whether the operator may manage Users and get, create and update Secrets in the watched
   # namespaces. Without this, clusters have no internal TLS and cannot use `spec.security`.
   security: true

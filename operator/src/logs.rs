@@ -27,6 +27,7 @@ pub(crate) fn of_runtime(runtime: &BrokerRuntime) -> LogStatus {
         plain.take(FAULT_MAX).collect()
     };
     LogStatus {
+        start: runtime.log_start.filter(|start| *start > 0),
         end: runtime.log_end,
         damaged_ranges: runtime.damaged_ranges,
         damage_found: runtime.damage_found,
@@ -60,6 +61,7 @@ pub(crate) fn merged(mut own: LogStatus, reported: Option<MemberLog>) -> LogStat
     // A broker that answers knows better than its last heartbeat.
     if own.end.is_none() {
         own.end = Some(log.end);
+        own.start = log.start.filter(|start| *start > 0).map(u64::cast_signed);
         own.damaged_ranges = own.damaged_ranges.max(log.damaged.into());
         let fault = log.storage_failed.then(|| "see its log".to_owned());
         own.storage_fault = own.storage_fault.or(fault);

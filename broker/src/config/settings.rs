@@ -152,6 +152,7 @@ settings! {
     Restart async_learner: bool = false, "asyncLearner", "Whether this broker is a learner, which replicates the log but is never elected.";
     Restart sync_from_last_file: bool = false, "syncFromLastFile", "Whether an empty replica starts copying from the master's newest file.";
     Restart ha_transfer_batch_size: Int<1024, 16_777_216> = int(262_144), "haTransferBatchSize", "Maximum bytes of log in one transfer to a replica.";
+    Live ha_copy_bytes_per_second: Int<0, { 1 << 40 }> = int(0), "haCopyBytesPerSecond", "Bytes per second, on top of new messages, that a master sends to a replica that connects out of sync; 0 means no limit. At least one transfer is sent per heartbeat interval.";
     Restart ha_send_heartbeat_interval: Int<50, 60_000> = int(500), "haSendHeartbeatInterval", "Milliseconds of inactivity after which master and replica send a heartbeat.";
     Restart ha_housekeeping_interval: Int<200, 600_000> = int(20_000), "haHousekeepingInterval", "Milliseconds of inactivity after which master or replica closes the replication connection.";
     Restart ha_max_time_slave_not_catchup: Int<200, 600_000> = int(2500), "haMaxTimeSlaveNotCatchup", "Milliseconds that a replica may lag and still count as in sync.";

@@ -14,8 +14,8 @@ use rmq_protocol::ha::{
 };
 use rmq_replica::{LinkId, LinkRefused, ReplicaHandshake, Transfer};
 use rmq_store::ReadAtError;
-use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, member::histories_differ};
-use tokio::time::{Instant, sleep, timeout};
+use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Pacer, member::histories_differ};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{epoch_file, port::Accepted, transport::Transport};
 use crate::shared::{Replication, Shared};
@@ -69,6 +69,8 @@ struct Link {
     id: LinkId,
     stream: Transport,
     inbox: BytesMut,
+    /// The fewest bytes that the replica has lacked so far; 0 if it connected in sync.
+    backlog: u64,
 }
 
 impl Drop for Link {
@@ -92,6 +94,7 @@ pub(super) async fn serve(
         id,
         stream: transport,
         inbox: BytesMut::new(),
+        backlog: 0,
     };
     let ended = match link.greet(peer.ip()).await {
         Ok(broker) => {
@@ -153,6 +156,7 @@ impl Link {
         let linked = self.replication.with_master(|master, now| {
             master.log(bounds.min, bounds.last_file, bounds.end);
             let earlier = master.linked(now, id, handshake);
+            self.backlog = u64::MAX * u64::from(!master.set().contains(&broker));
             (earlier, master.epochs().clone(), master.log_end())
         });
         let (earlier, epochs, end) = linked.ok_or(End::NotMaster)?;
@@ -289,7 +293,11 @@ impl Link {
             let Some(transfer) = next.ok_or(End::NotMaster)?? else {
                 return Ok(());
             };
+            let resumes_at = self.pace(&transfer, bounds.end.get());
             self.send(transfer, bounds.end.get()).await?;
+            if let Some(at) = resumes_at {
+                sleep_until(at).await;
+            }
             if transfer.bytes == 0 {
                 return Ok(());
             }
@@ -301,6 +309,19 @@ impl Link {
                 Err(error) => return Err(error.into()),
             }
         }
+    }
+
+    /// When the transfer after this one may begin. Only ground that the replica gains counts against the limit, so a
+    /// copy ends however fast the log grows.
+    fn pace(&mut self, transfer: &Transfer, end: u64) -> Option<Instant> {
+        let bytes = u64::from(transfer.bytes);
+        let left = end.saturating_sub(transfer.offset.get() + bytes);
+        let gained = self.backlog.checked_sub(left).filter(|it| *it > 0)?;
+        self.backlog = left;
+        let rate = self.shared.settings.get().ha_copy_bytes_per_second.get();
+        let heartbeat = Duration::from_millis(self.replication.options.master.heartbeat);
+        let pause = Pacer::time_for(gained.min(bytes), rate.unsigned_abs()).min(heartbeat);
+        (left > 0 && !pause.is_zero()).then(|| Instant::now() + pause)
     }
 
     /// Sends a part of the log; one that spans two files goes in two frames.

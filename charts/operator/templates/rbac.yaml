@@ -59,7 +59,7 @@ subjects:
 {{- end }}
 {{- if or .Values.rbac.readStorageClasses .Values.rbac.readNodes }}
 ---
-# Read-only access to cluster-scoped resources.
+# Access to cluster-scoped resources.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -76,10 +76,10 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get, list, watch]
-# Whether a pending pod's volume is bound to a lost node.
+# Which nodes a volume is bound to, and keeping the old volume of a broker that has moved.
 - apiGroups: [""]
   resources: [persistentvolumes]
-  verbs: [get]
+  verbs: [get{{ if dig "retainVolumes" true .Values.rbac }}, patch{{ end }}]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -136,6 +136,8 @@ words! {
         FailingOver,
         /// Progressing: disks grow.
         ExpandingStorage,
+        /// Progressing, StorageReady: servers move to new volumes.
+        Moving,
         /// Progressing: a roll was stopped.
         RolloutPaused,
         /// Nothing to do; or nothing wrong.
@@ -419,6 +421,7 @@ const PROGRESSING: &[R] = &[
     R::SwitchingOver,
     R::FailingOver,
     R::ExpandingStorage,
+    R::Moving,
     R::Provisioning,
     R::RolloutPaused,
     R::Idle,
@@ -459,6 +462,7 @@ const VERSION_SUPPORTED: &[R] = &[R::Supported, R::DowngradeForbidden, R::Unknow
 const STORAGE_READY: &[R] = &[
     R::AsRequested,
     R::ResizePending,
+    R::Moving,
     R::ResizeUnsupported,
     R::VolumeLost,
     R::Provisioning,

@@ -48,6 +48,8 @@ words! {
         VolumeLost,
         /// A disk was replaced by an empty one.
         VolumeReplaced,
+        /// A move has added or removed its temporary member.
+        Moving,
         /// A pod cannot run, and why.
         PodStuck,
         /// A pod runs again.

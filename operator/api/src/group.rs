@@ -140,7 +140,7 @@ pub struct BrokerGroupStatus {
     pub transition: Option<Transition>,
     /// Broker IDs of the in-sync members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 9))]
+    #[schemars(length(max = 10))]
     pub in_sync: Vec<i64>,
     /// Minimum number of in-sync members that the group needs to accept sends.
     #[serde(default)]
@@ -176,7 +176,7 @@ pub struct BrokerGroupStatus {
     pub managed_keys: Vec<String>,
     /// Status of each member.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 9))]
+    #[schemars(length(max = 18))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["pod".into()]))]
     pub members: Vec<MemberStatus>,
     /// Where slow consumers are directed to read.
@@ -243,7 +243,7 @@ pub struct MasterStatus {
 #[serde(rename_all = "camelCase")]
 pub struct Transition {
     /// Type of change: `RollingUpdate`, `Switchover`, `ScaleOut`, `ScaleIn`, `ExpandVolume`,
-    /// `ReplaceVolume` or `Fence`.
+    /// `ReplaceVolume`, `Move` or `Fence`.
     pub op: String,
     /// Current step of the change.
     pub step: String,
@@ -326,6 +326,8 @@ words! {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LogStatus {
+    /// Offset at which the log starts. Absent if that is 0.
+    pub start: Option<i64>,
     /// End offset of the log in bytes, as of `logEndsAt`.
     pub end: Option<i64>,
     /// Whether an election may rely on it; absent when the controllers do not report it.
@@ -342,6 +344,15 @@ pub struct LogStatus {
     pub storage_fault: Option<String>,
     /// What is wrong, and what to do about it.
     pub problem: Option<String>,
+}
+
+impl LogStatus {
+    /// The length of the log.
+    #[must_use]
+    pub fn bytes(&self) -> i64 {
+        let start = self.start.unwrap_or(0);
+        self.end.map_or(0, |end| end.saturating_sub(start).max(0))
+    }
 }
 
 /// Why the controllers elect no master.
@@ -394,7 +405,7 @@ pub struct ReadRouting {
     pub mode: String,
     /// Replicas that consumers may read from, least lag first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 8))]
+    #[schemars(length(max = 17))]
     pub candidates: Vec<ReadCandidate>,
     /// Broker ID that is suggested to consumers.
     #[serde(skip_serializing_if = "Option::is_none")]

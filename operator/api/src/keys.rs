@@ -27,6 +27,12 @@ pub const ANNOTATION_RESUME_ROLLOUT: &str = "rocketmq.rs/resume-rollout";
 pub const ANNOTATION_SKIP_DRAIN_CHECK: &str = "rocketmq.rs/skip-drain-check";
 /// Annotation of a broker's PVC: `true` says that its messages were drained or given up.
 pub const ANNOTATION_DRAINED: &str = "rocketmq.rs/drained";
+/// Annotation of the cluster: `true` lets groups with replicas move without a temporary member.
+pub const ANNOTATION_MOVE_IN_PLACE: &str = "rocketmq.rs/move-in-place";
+/// Annotation of a BrokerGroup, written by the operator: the temporary member of a move, as JSON.
+pub const ANNOTATION_TEMPORARY: &str = "rocketmq.rs/temporary-member";
+/// Annotation of a PVC, written by the operator: the class and size that the manifest had for it, as JSON.
+pub const ANNOTATION_MADE_FOR: &str = "rocketmq.rs/made-for";
 /// Annotation of a lost member's Service, written by the operator: the pod that answers in its place.
 pub const ANNOTATION_STAND_IN: &str = "rocketmq.rs/stand-in";
 /// Annotation of a BrokerGroup: `true` lets clients send to it no more.

@@ -177,18 +177,6 @@
 - says: a size has a unit of Kubernetes
   spec: {version: 0.1.0, brokers: {storage: {size: 10GB}}}
   message: spec.brokers.storage.size
-- says: a disk cannot shrink
-  was: {version: 0.1.0, brokers: {storage: {size: 20Gi}}}
-  spec: {version: 0.1.0, brokers: {storage: {size: 19Gi}}}
-  message: storage.size may only grow
-- says: a storage class cannot change
-  was: {version: 0.1.0, brokers: {storage: {class: slow}}}
-  spec: {version: 0.1.0, brokers: {storage: {class: fast}}}
-  message: storage.class is immutable
-- says: a storage class cannot go
-  was: {version: 0.1.0, brokers: {storage: {class: slow}}}
-  spec: {version: 0.1.0}
-  message: storage.class is immutable
 - says: a disk that grows by itself has room to
   spec: {version: 0.1.0, brokers: {storage: {size: 20Gi, autoExpand: {limit: 10Gi}}}}
   message: autoExpand.limit must be at least storage.size

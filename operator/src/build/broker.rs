@@ -48,7 +48,9 @@ fn pods(build: &Build<'_>, index: i32, facts: &GroupFacts) -> BTreeMap<String, K
         .map(|ordinal| {
             let pod = build.names().broker_pod(index, ordinal);
             let mut keys = build.broker_keys(index, ordinal);
-            if facts.candidates.is_some_and(|count| ordinal < count) {
+            if facts.candidates.is_some_and(|count| ordinal < count)
+                || facts.temporary == Some(ordinal)
+            {
                 keys.remove(LEARNER);
             }
             for (key, addresses) in [
@@ -78,8 +80,10 @@ pub(super) fn stateful_set(
 ) -> Object {
     let names = build.names();
     let brokers = &build.cluster.spec.brokers;
-    let size = facts.claim_size.as_ref();
-    let size = size.unwrap_or_else(|| brokers.storage_size(index));
+    let storage = match &facts.claim {
+        Some(it) => (it.class.as_ref(), &it.size),
+        None => (brokers.storage.class.as_ref(), brokers.storage_size(index)),
+    };
     let set = Set {
         component: Component::Broker,
         group: Some(index),
@@ -87,11 +91,7 @@ pub(super) fn stateful_set(
         headless: names.group_headless(index),
         replicas: facts.members.unwrap_or_else(|| build.members()),
         template: template(build, index, facts),
-        claim: Some(claim(
-            build,
-            (Component::Broker, Some(index)),
-            (brokers.storage.class.as_ref(), size),
-        )),
+        claim: Some(claim(build, (Component::Broker, Some(index)), storage)),
     };
     set.build(build, owner)
 }

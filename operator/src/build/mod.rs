@@ -43,7 +43,9 @@ use crate::ha_keys;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use labels::Component;
-use rmq_operator_api::{AdvertisedFrom, ByteQuantity, ListenerType, RocketMQCluster, defaults};
+use rmq_operator_api::{
+    AdvertisedFrom, ControllerStorageSpec, ListenerType, RocketMQCluster, defaults,
+};
 use std::collections::BTreeMap;
 
 /// Port of a broker for clients, unless a listener says another one.
@@ -92,8 +94,12 @@ pub struct GroupFacts {
     /// How many of them are no learners now, see [`crate::plan::candidates_now`]; as many as the manifest
     /// says without a number.
     pub candidates: Option<i32>,
-    /// The size in the claim template of its set, where that is not the manifest's: it cannot be changed.
-    pub claim_size: Option<ByteQuantity>,
+    /// The claim template of its set, which cannot be changed.
+    pub claim: Option<ControllerStorageSpec>,
+    /// The ordinal of the temporary member of a move, which is never a learner.
+    pub temporary: Option<i32>,
+    /// How many members are in sync.
+    pub in_sync: i32,
     /// Whether the controllers have no leader, so that an evicted master would have no successor.
     pub controllers_leaderless: bool,
 }

@@ -33,7 +33,8 @@ pub(super) fn broker(
     facts: &GroupFacts,
 ) -> Option<Object> {
     let manifest = &build.cluster.spec;
-    let candidates = ha_keys::candidates(manifest);
+    let candidates =
+        ha_keys::candidates(manifest).max(facts.temporary.map_or(0, |_| facts.in_sync));
     let spec = if candidates <= 1 {
         one_away()
     } else if facts.controllers_leaderless {

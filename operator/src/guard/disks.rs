@@ -5,7 +5,7 @@
 
 use super::{Case, Invariant, Refusal};
 use crate::observe::{GroupSeen, PodSeen, VolumePhase};
-use crate::plan::{GroupWanted, Step};
+use crate::plan::{GroupWanted, Step, moves};
 
 impl Case<'_> {
     pub(super) fn replace(
@@ -17,6 +17,11 @@ impl Case<'_> {
     ) -> Result<(), Refusal> {
         let group = self.group(index)?;
         self.same_disk(group, ordinal, claim, pod)?;
+        let member = self.desired.groups.get(&index).zip(group.pod(ordinal));
+        let moving = member.filter(|(wanted, pod)| moves::is_due(group, wanted, pod));
+        if moving.is_some_and(|(_, pod)| moves::is_blank(group, pod)) {
+            return Ok(());
+        }
         let volume = group.volumes.get(&ordinal);
         let lost = volume.is_none_or(|volume| volume.phase == VolumePhase::Lost);
         self.can_spare(index, group, ordinal)?;
@@ -27,6 +32,10 @@ impl Case<'_> {
             Invariant::I2,
             "another member must become master first",
         )?;
+        if let Some((wanted, pod)) = moving {
+            self.move_member(group, wanted, pod)?;
+            return self.others_stay(index, group, ordinal, lost);
+        }
         let asked = group.pod(ordinal).is_some_and(|pod| pod.replace_asked);
         if !asked
             && !lost
@@ -219,7 +228,11 @@ impl Case<'_> {
         ordinal: i32,
         lost: bool,
     ) -> Result<(), Refusal> {
-        let mut pods = group.pods.iter();
+        // A temporary member that finds no room holds up no repair.
+        let mut pods = group
+            .pods
+            .iter()
+            .filter(|it| group.extra() != Some(it.ordinal));
         let others_down = pods.any(|other| other.ordinal != ordinal && !other.is_healthy());
         // One that was deleted a moment ago is in no list.
         let set = group.set.as_ref();

@@ -3,8 +3,8 @@
 //! **Invariant:** nothing that holds messages goes unless it was empty, or the user said that it may.
 
 use super::{Case, Invariant, Metadata, Refusal, metadata};
-use crate::observe::{BrokerSeen, GroupSeen};
-use crate::plan::{held, is_unused_controller_disk};
+use crate::observe::{BrokerSeen, GroupSeen, SetSeen};
+use crate::plan::{GroupWanted, held, is_unused_controller_disk, moves};
 use rmq_operator_api::ScaleInPolicy;
 
 impl Case<'_> {
@@ -66,25 +66,14 @@ impl Case<'_> {
         self.unwanted(index).map(|_| ())
     }
 
-    pub(super) fn grow(&self, index: i32, ordinal: i32, bytes: u64) -> Result<(), Refusal> {
-        let group = self.group(index)?;
-        let larger = group
-            .volumes
-            .get(&ordinal)
-            .is_some_and(|volume| volume.requested < bytes);
+    pub(super) fn grow(&self, claim: &str, bytes: u64) -> Result<(), Refusal> {
+        let mut all = self.observed.volumes();
+        let larger = all.any(|it| it.name == claim && it.requested < bytes);
         self.ensure(larger, Invariant::I9, "volumes cannot shrink")
     }
 
-    pub(super) fn recreate(&self, index: i32, uid: &str) -> Result<(), Refusal> {
-        let group = self.group(index)?;
-        self.same_set(group, uid)
-    }
-
-    fn same_set(&self, group: &GroupSeen, uid: &str) -> Result<(), Refusal> {
-        let same = group
-            .set
-            .as_ref()
-            .is_some_and(|set| set.uid == uid && !uid.is_empty());
+    pub(super) fn same_set(&self, set: Option<&SetSeen>, uid: &str) -> Result<(), Refusal> {
+        let same = set.is_some_and(|set| set.uid == uid && !uid.is_empty());
         self.ensure(
             same,
             Invariant::I7,
@@ -105,7 +94,7 @@ impl Case<'_> {
 
     pub(super) fn stop(&self, index: i32, uid: &str) -> Result<(), Refusal> {
         let group = self.unwanted(index)?;
-        self.same_set(group, uid)?;
+        self.same_set(group.set.as_ref(), uid)?;
         self.may_go(index, group)?;
         let open = group
             .known_brokers()
@@ -133,7 +122,7 @@ impl Case<'_> {
             Invariant::I7,
             "the volume has been replaced since it was observed",
         )?;
-        if self.desired.deleting {
+        if self.desired.is_let_go() || (self.desired.deleting && group.temporary.is_none()) {
             return self.goes_with_cluster();
         }
         let mut volumes = group.volumes.iter();
@@ -141,7 +130,7 @@ impl Case<'_> {
             self.spares_diverged(group, *ordinal)?;
         }
         if let Some(wanted) = self.desired.groups.get(&index) {
-            return self.delete_unused(group, wanted.members, claim);
+            return self.delete_unused(group, wanted, claim);
         }
         self.may_go(index, group)?;
         self.ensure(
@@ -177,15 +166,25 @@ impl Case<'_> {
     }
 
     /// The disk of a member that a group with replicas does not have any more, and shall not have.
-    fn delete_unused(&self, group: &GroupSeen, members: i32, claim: &str) -> Result<(), Refusal> {
+    fn delete_unused(
+        &self,
+        group: &GroupSeen,
+        wanted: &GroupWanted,
+        claim: &str,
+    ) -> Result<(), Refusal> {
         let mut volumes = group.volumes.iter();
         let of = volumes.find(|(_, volume)| volume.name == claim);
         let unused = of.is_some_and(|(ordinal, _)| {
             let running = group.set.as_ref().map_or(i32::MAX, |set| set.replicas);
-            running > 0 && *ordinal >= running.max(members) && group.pod(*ordinal).is_none()
+            running > 0 && *ordinal >= running.max(wanted.members) && group.pod(*ordinal).is_none()
         });
+        let is_temporary = of.is_some_and(|(ordinal, _)| *ordinal == wanted.members)
+            && (group.temporary.is_some() || !moves::due(group, wanted).is_empty())
+            && group.master().is_some();
         self.ensure(
-            unused && group.sync.is_some() && self.desired.scale_in.delete_volumes,
+            unused
+                && group.sync.is_some()
+                && (self.desired.scale_in.delete_volumes || is_temporary),
             Invariant::I9,
             "a member uses the volume, or storage.retainPolicy retains it",
         )

@@ -7,6 +7,7 @@ mod disks;
 mod groups;
 mod members;
 mod metadata;
+mod moves;
 mod pods;
 
 pub(crate) use metadata::{Metadata, metadata};
@@ -81,6 +82,7 @@ pub fn check(
         | Step::PushControllerConfig { .. }
         | Step::AddController { .. }
         | Step::CopyMetadata { .. }
+        | Step::SetTemporary { .. }
         | Step::MarkDrained { .. } => Ok(()),
         Step::RemoveFinalizer => case.finalizer(),
         Step::Apply { component } => case.apply(*component),
@@ -124,13 +126,9 @@ pub fn check(
             ..
         } => case.force_master(*group, *ordinal, *epoch),
         Step::ForgetMember { group, broker_id } => case.forget(*group, *broker_id),
-        Step::GrowVolume {
-            group,
-            ordinal,
-            bytes,
-            ..
-        } => case.grow(*group, *ordinal, *bytes),
-        Step::RecreateSet { group, uid } => case.recreate(*group, uid),
+        Step::GrowVolume { claim, bytes, .. } => case.grow(claim, *bytes),
+        Step::RecreateSet { component, uid } => case.same_set(component.set(observed), uid),
+        Step::ReplaceServer { component, pod } => case.replace_server(*component, &pod.0, &pod.1),
         Step::ReplaceVolume {
             group,
             ordinal,

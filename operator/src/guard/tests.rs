@@ -87,9 +87,7 @@ fn build(
             uid: format!("s{index}"),
             replicas: members.len() as i32,
             update_revision: Some("new".to_owned()),
-            volume_bytes: 20 << 30,
-            deleting: false,
-            refused: None,
+            ..SetSeen::default()
         }),
         opened,
         ..GroupSeen::default()
@@ -124,8 +122,7 @@ fn build(
                 phase,
                 requested: 20 << 30,
                 capacity: 20 << 30,
-                expandable: None,
-                deleting: false,
+                ..VolumeSeen::default()
             },
         );
         let permission = if member.writes { "6" } else { "4" };
@@ -246,7 +243,10 @@ fn thinkable(observed: &Observed) -> Vec<Step> {
             group,
             uid: uid.clone(),
         });
-        steps.push(Step::RecreateSet { group, uid });
+        steps.push(Step::RecreateSet {
+            component: Component::Group(group),
+            uid,
+        });
         steps.push(Step::RemoveGroup { group });
         steps.push(Step::Unregister {
             group,
@@ -546,7 +546,7 @@ fn a_refusal_names_step_invariant_and_reason() {
 fn two_disruptive_steps_of_a_group_are_not_taken_in_one_pass() {
     let (observed, desired) = alone();
     let recreate = Step::RecreateSet {
-        group: 0,
+        component: Component::Group(0),
         uid: "s0".to_owned(),
     };
     let restart = Step::RestartPod {

@@ -7,6 +7,7 @@ pub mod model;
 mod model_archive;
 mod model_backlog;
 mod model_migration;
+mod model_move;
 pub mod model_pod;
 mod model_security;
 pub mod model_volume;
@@ -19,6 +20,7 @@ pub use model::{
 pub use model_archive::ArchiveSeen;
 pub use model_backlog::Backlog;
 pub use model_migration::{GroupMigrationSeen, MigrationSeen};
+pub use model_move::{Storage, Temporary, TemporaryPhase};
 pub use model_pod::{LostNode, PodSeen, RoleLabels, Stuck, StuckReason};
 pub use model_security::{Obstacle, SecuritySeen};
 pub use model_volume::{VolumePhase, VolumeSeen};

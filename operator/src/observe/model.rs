@@ -215,8 +215,8 @@ pub struct SetSeen {
     pub replicas: i32,
     /// `status.updateRevision`, once its controller has seen the newest template.
     pub update_revision: Option<String>,
-    /// Size in its claim template, bytes; 0 without one.
-    pub volume_bytes: u64,
+    /// Its claim template.
+    pub storage: super::Storage,
     /// Whether it is being deleted.
     pub deleting: bool,
     /// Why Kubernetes does not make a pod that it lacks, in its words.
@@ -249,6 +249,8 @@ pub struct GroupSeen {
     pub set: Option<SetSeen>,
     /// Members that its set would have if its objects were applied now.
     pub members_next: Option<i32>,
+    /// The extra member of a move.
+    pub temporary: Option<super::Temporary>,
     /// Its pods.
     pub pods: Vec<PodSeen>,
     /// Its disks by the pod's ordinal.
@@ -394,6 +396,12 @@ pub const KEY_PERMISSION: &str = "brokerPermission";
 pub const KEY_NAME_SERVERS: &str = "namesrvAddr";
 
 impl Observed {
+    /// The volumes of all servers.
+    pub fn volumes(&self) -> impl Iterator<Item = &VolumeSeen> {
+        let of_brokers = self.groups.values().flat_map(|it| it.volumes.values());
+        of_brokers.chain(&self.cluster.volumes)
+    }
+
     /// Whether some group took sends once: the cluster is not made for the first time.
     #[must_use]
     pub fn opened_once(&self) -> bool {
@@ -669,11 +677,12 @@ impl GroupSeen {
             .is_some_and(|phase| phase >= DrainPhase::Drained)
     }
 
-    /// Members that are not ready, with what is missing entirely.
+    /// Members that are not ready, with what is missing entirely. A temporary one is not missed.
     #[must_use]
     pub fn unready(&self) -> usize {
         let wanted = self.set.as_ref().map_or(0, |set| set.replicas.max(0)) as usize;
         let ready = self.pods.iter().filter(|pod| pod.is_healthy()).count();
-        wanted.saturating_sub(ready)
+        let extra = self.extra().and_then(|at| self.pod(at));
+        wanted.saturating_sub(ready + usize::from(extra.is_some_and(|pod| !pod.is_healthy())))
     }
 }

@@ -74,6 +74,8 @@ pub struct PodSeen {
     pub evicted: bool,
     /// The lost node that it, or its volume, is bound to.
     pub lost_node: Option<LostNode>,
+    /// Whether the manifest places it where its volume cannot follow.
+    pub stranded: bool,
 }
 
 /// A node that does not respond or was deleted.
@@ -177,6 +179,15 @@ impl PodSeen {
         stuck.is_some_and(|stuck| stuck.reason != StuckReason::NodeLost)
     }
 
+    /// Whether its node has been lost for at least `millis`.
+    #[must_use]
+    pub fn is_lost_for(&self, millis: Option<i64>, now: Timestamp) -> bool {
+        let since = self.lost_node.as_ref().and_then(|node| node.since);
+        since
+            .zip(millis)
+            .is_some_and(|(at, least)| now.since(at) >= least)
+    }
+
     /// Records that its node is lost. Whatever the node last reported about the pod is out of date.
     pub fn lose_node(&mut self, node: LostNode) {
         self.ready = false;
@@ -261,6 +272,7 @@ impl PodSeen {
                 && condition(pod, "DisruptionTarget")
                     .is_some_and(|c| c.reason.as_deref() == Some("EvictionByEvictionAPI")),
             lost_node: None,
+            stranded: false,
         }
     }
 }

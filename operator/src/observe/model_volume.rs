@@ -3,7 +3,8 @@
 //! **Invariant:** a disk that is lost is told apart from one that is not bound yet.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use rmq_operator_api::ByteQuantity;
+use kube::ResourceExt as _;
+use rmq_operator_api::{ByteQuantity, keys::ANNOTATION_MADE_FOR};
 
 /// A PersistentVolumeClaim of a broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,6 +23,12 @@ pub struct VolumeSeen {
     pub expandable: Option<bool>,
     /// Whether it is being deleted.
     pub deleting: bool,
+    /// Its StorageClass.
+    pub class: Option<String>,
+    /// Its PersistentVolume.
+    pub volume: Option<String>,
+    /// [`Self::origin`], as recorded before the claim template changed.
+    pub made_for: Option<super::Storage>,
 }
 
 /// Where a disk stands.
@@ -44,9 +51,9 @@ impl VolumeSeen {
             text.and_then(|text| ByteQuantity::parse(text).ok())
                 .map_or(0, |quantity| quantity.bytes())
         };
-        let requests = claim
-            .spec
-            .as_ref()
+        let spec = claim.spec.as_ref();
+        let made_for = claim.annotations().get(ANNOTATION_MADE_FOR);
+        let requests = spec
             .and_then(|spec| spec.resources.as_ref())
             .and_then(|resources| resources.requests.as_ref());
         let status = claim.status.as_ref();
@@ -67,6 +74,9 @@ impl VolumeSeen {
             ),
             expandable,
             deleting: claim.metadata.deletion_timestamp.is_some(),
+            class: spec.and_then(|it| it.storage_class_name.clone()),
+            volume: spec.and_then(|it| it.volume_name.clone()),
+            made_for: made_for.and_then(|text| serde_json::from_str(text).ok()),
         }
     }
 

@@ -5,15 +5,16 @@
 use super::window::{self, Window};
 use crate::build::archive::incarnation;
 use crate::build::migrate;
-use crate::observe::GroupSeen;
+use crate::observe::{GroupSeen, Storage};
 use crate::{archive_keys, ha_keys, migrate_keys};
 use rmq_operator_api::keys::{
-    ANNOTATION_ALLOW_DELETION, ANNOTATION_RESTART, ANNOTATION_RESUME_ROLLOUT,
-    ANNOTATION_SKIP_DRAIN_CHECK,
+    ANNOTATION_ALLOW_DELETION, ANNOTATION_MOVE_IN_PLACE, ANNOTATION_RESTART,
+    ANNOTATION_RESUME_ROLLOUT, ANNOTATION_SKIP_DRAIN_CHECK,
 };
 use rmq_operator_api::{
-    AckPolicy, AutoExpandSpec, BrokersSpec, ClusterRestoreStatus, GroupRestoreStatus, MasterUpdate,
-    ReadMode, RetainPolicy, RocketMQCluster, RocketMQClusterSpec, ScaleInPolicy, UpdateType,
+    AckPolicy, AutoExpandSpec, BrokersSpec, ClusterRestoreStatus, ControllerStorageSpec,
+    GroupRestoreStatus, MasterUpdate, ReadMode, RetainPolicy, RocketMQCluster, RocketMQClusterSpec,
+    ScaleInPolicy, UpdateType,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -125,8 +126,10 @@ pub struct GroupWanted {
     pub live_config: BTreeMap<String, String>,
     /// What the live keys are that were set once and are no longer asked for.
     pub live_defaults: BTreeMap<String, String>,
-    /// Size of each disk.
-    pub volume_bytes: u64,
+    /// The volume of each member.
+    pub storage: Storage,
+    /// Whether it moves without a temporary member, and so with one copy fewer.
+    pub moves_in_place: bool,
     /// Growing by itself.
     pub expand: Option<ExpandWanted>,
     /// After how many milliseconds a member on a lost node is replaced; never if none.
@@ -320,6 +323,12 @@ impl Desired {
         group.is_some_and(|group| group.completed_at.is_none())
     }
 
+    /// The brokers' delay applies to controllers and NameServers too.
+    #[must_use]
+    pub fn replace_lost_after_millis(&self) -> Option<i64> {
+        self.groups.values().next()?.replace_lost_after_millis
+    }
+
     /// Whether the cluster is a standby that is not promoted.
     #[must_use]
     pub fn stands_by(&self) -> bool {
@@ -337,6 +346,13 @@ impl Desired {
     #[must_use]
     pub fn name_server_list(&self) -> String {
         self.name_servers.addresses.join(";")
+    }
+}
+
+impl From<ControllerStorageSpec> for Storage {
+    fn from(ControllerStorageSpec { class, size }: ControllerStorageSpec) -> Self {
+        let bytes = size.bytes();
+        Self { class, bytes }
     }
 }
 
@@ -363,6 +379,7 @@ fn group(
 ) -> GroupWanted {
     let brokers = &cluster.spec.brokers;
     let members = ha_keys::members(&cluster.spec);
+    let in_place = kube::ResourceExt::annotations(cluster).get(ANNOTATION_MOVE_IN_PLACE);
     // Brokers archive until they restart, and a default window that is shorter would delete objects.
     let mut live_defaults = defaults.clone();
     live_defaults.retain(|key, _| !archive_keys::LIVE.contains(&key.as_str()));
@@ -385,7 +402,11 @@ fn group(
             .as_ref()
             .map(|after| whole_millis(after.get())),
         acks_alone: brokers.replication.ack == AckPolicy::Async,
-        volume_bytes: brokers.storage_size(index).bytes(),
+        storage: Storage {
+            class: brokers.storage.class.clone(),
+            bytes: brokers.storage_size(index).bytes(),
+        },
+        moves_in_place: brokers.replicas_per_group > 0 && in_place.is_some_and(|it| it == "true"),
         expand: brokers.storage.auto_expand.as_ref().map(expand),
     }
 }

@@ -7,7 +7,7 @@
 use super::name_servers::{different, same_value, some_ready};
 use super::{
     Component, Draft, GroupWanted, Step, WaitKind, controllers, disruptions, drain, fence, labels,
-    members, restore, volumes,
+    members, moves, restore, volumes,
 };
 use crate::guard::{self, Metadata};
 use crate::ha_keys::EXPECTED_MEMBERS;
@@ -82,6 +82,7 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
     open(draft, index, seen);
     members::plan(draft, index, seen, wanted);
     fence::plan(draft, index, seen, wanted);
+    moves::plan(draft, index, seen, wanted);
 }
 
 /// Another cluster that has the group's name: routes know groups by that alone.
@@ -146,6 +147,7 @@ fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWante
             );
         }
         keys.extend(changed_size(seen, broker));
+        keys.extend(moves::copy_rate(seen, wanted, broker));
         keys.extend(super::placement::changed_keys(seen, ordinal, broker));
         let refused = take_refused(&mut keys, broker);
         if !refused.is_empty() {

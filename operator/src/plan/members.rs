@@ -96,7 +96,8 @@ fn successor<'a>(
         .pods
         .iter()
         .find(|pod| pod.promote_asked == Some(epoch) && pod.ordinal != master.ordinal);
-    let stays = |pod: &PodSeen| pod.ordinal < wanted.candidates();
+    let stays =
+        |pod: &PodSeen| pod.ordinal < wanted.candidates() || seen.extra() == Some(pod.ordinal);
     // One that cannot follow keeps no master from leaving.
     let leaves = !stays(master) || master.fence_asked || has_to_leave(seen, master).is_some();
     let fits = |pod: &PodSeen| seen.successor(|fit| fit.ordinal == pod.ordinal).is_some();
@@ -188,8 +189,7 @@ fn roomier<'a>(seen: &'a GroupSeen, master: &PodSeen, wanted: &GroupWanted) -> O
 }
 
 fn loses_disk(seen: &GroupSeen, pod: &PodSeen) -> bool {
-    let volume = seen.volumes.get(&pod.ordinal);
-    pod.replace_asked || volume.is_some_and(|volume| volume.phase == VolumePhase::Lost)
+    seen.is_replaced_at_once(pod) || seen.volume_is(pod.ordinal, VolumePhase::Lost)
 }
 
 /// A member that the controllers know and that no disk holds any more. Nobody can say so while a pod

@@ -15,6 +15,7 @@ mod group;
 mod labels;
 mod master_zone;
 mod members;
+pub(crate) mod moves;
 mod name_servers;
 mod placement;
 mod restore;
@@ -110,6 +111,7 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
     balancers(&mut draft);
     name_servers::plan(&mut draft);
     controllers::plan(&mut draft);
+    disruptions::of_servers(&mut draft);
     for index in desired.groups.keys() {
         group::plan(&mut draft, *index);
     }

@@ -78,6 +78,30 @@ pub(super) fn may_go_now(draft: &Draft<'_>, pod: &PodSeen) -> bool {
     asked || pod.is_broken() || opens_at(&draft.desired.update.windows, draft.now).is_none()
 }
 
+/// Whether a move replaces the working pods of a group instead.
+pub(super) fn yields_to_move(seen: &GroupSeen) -> bool {
+    seen.temporary.is_some() || seen.pods.iter().any(|pod| pod.stranded)
+}
+
+/// A move replaces a working pod, so it waits for whatever a rollout waits for.
+pub(super) fn lets_move(
+    draft: &Draft<'_>,
+    component: Component,
+    pod: &PodSeen,
+) -> Result<(), String> {
+    let observed = draft.observed;
+    let mut earlier = outdated_name_servers(observed).chain(outdated_controllers(observed));
+    let reason = if opens_at(&draft.desired.update.windows, draft.now).is_some() {
+        Some("the next copy begins in the next maintenance window")
+    } else if earlier.next().is_some() {
+        Some("the rollout of NameServers and controllers comes first")
+    } else {
+        not_ours(draft).filter(|_| pod.is_outdated(newest(component.set(observed))))
+    };
+    let held = held(draft, component).map(|wait| wait.reason);
+    reason.map(str::to_owned).or(held).map_or(Ok(()), Err)
+}
+
 /// Says that pods wait for a window, if some do.
 fn wait_for_window(draft: &mut Draft<'_>) {
     let observed = draft.observed;
@@ -148,7 +172,7 @@ fn outdated_groups(observed: &Observed) -> impl Iterator<Item = i32> + '_ {
         .map(|(index, _)| *index)
 }
 
-fn outdated(group: &GroupSeen) -> impl Iterator<Item = &PodSeen> {
+pub(super) fn outdated(group: &GroupSeen) -> impl Iterator<Item = &PodSeen> {
     let revision = newest(group.set.as_ref());
     group
         .pods
@@ -374,7 +398,7 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
         draft.step(restart(component, pod, RestartReason::StuckWithOldTemplate));
         return;
     }
-    let Some(pod) = next(seen, |pod| may_go_now(draft, pod)) else {
+    let Some(pod) = next(seen, |pod| may_go_now(draft, pod) && !yields_to_move(seen)) else {
         return;
     };
     if let Some(held) = held {

@@ -3,7 +3,7 @@
 //! **Invariant:** a step names everything it touches, with the UID of whatever it deletes, and can be
 //! taken twice or by two operators at once without harm.
 
-use crate::observe::PodSeen;
+use crate::observe::{Observed, PodSeen, SetSeen, TemporaryPhase};
 use rmq_types::Timestamp;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,6 +21,19 @@ pub enum Component {
     Proxies,
     /// A broker group.
     Group(i32),
+}
+
+impl Component {
+    /// Its StatefulSet.
+    #[must_use]
+    pub fn set(self, observed: &Observed) -> Option<&SetSeen> {
+        match self {
+            Self::NameServers => observed.name_servers.set.as_ref(),
+            Self::Controllers => observed.controllers.set.as_ref(),
+            Self::Group(index) => observed.groups.get(&index)?.set.as_ref(),
+            Self::Shared | Self::Proxies => None,
+        }
+    }
 }
 
 impl fmt::Display for Component {
@@ -258,10 +271,8 @@ pub enum Step {
     },
     /// Ask for a larger disk.
     GrowVolume {
-        /// The group.
-        group: i32,
-        /// The pod's ordinal.
-        ordinal: i32,
+        /// The part.
+        component: Component,
         /// The claim.
         claim: String,
         /// Its new size, bytes.
@@ -269,8 +280,8 @@ pub enum Step {
     },
     /// Delete a set and leave its pods, so that it is made anew with another claim template.
     RecreateSet {
-        /// The group.
-        group: i32,
+        /// The part.
+        component: Component,
         /// The set's UID.
         uid: String,
     },
@@ -284,6 +295,20 @@ pub enum Step {
         claim: Option<(String, String)>,
         /// The pod and its UID, unless it is gone already.
         pod: Option<(String, String)>,
+    },
+    /// Give a controller or NameServer a new pod and an empty volume.
+    ReplaceServer {
+        /// The part.
+        component: Component,
+        /// The pod and its UID.
+        pod: (String, String),
+    },
+    /// Record the temporary member of a move; the group's objects follow.
+    SetTemporary {
+        /// The group.
+        group: i32,
+        /// None when nothing is left of it.
+        phase: Option<TemporaryPhase>,
     },
     /// Write into the group's status that it is drained, before anything of it goes.
     MarkDrained {
@@ -337,6 +362,8 @@ impl Step {
             self,
             Self::RestartPod { .. }
                 | Self::ReplaceVolume { .. }
+                | Self::ReplaceServer { .. }
+                | Self::SetTemporary { .. }
                 | Self::StopGroup { .. }
                 | Self::Unregister { .. }
                 | Self::DeleteVolume { .. }
@@ -374,7 +401,11 @@ impl Step {
             Self::AddFinalizer | Self::RemoveFinalizer | Self::DeleteOwnVolume { .. } => {
                 Component::Shared
             }
-            Self::Apply { component } | Self::RestartPod { component, .. } => *component,
+            Self::Apply { component }
+            | Self::RestartPod { component, .. }
+            | Self::GrowVolume { component, .. }
+            | Self::RecreateSet { component, .. }
+            | Self::ReplaceServer { component, .. } => *component,
             Self::PushNameServerConfig { .. } => Component::NameServers,
             Self::PushControllerConfig { .. }
             | Self::AddController { .. }
@@ -389,8 +420,7 @@ impl Step {
             | Self::SwitchOver { group, .. }
             | Self::ForceMaster { group, .. }
             | Self::ForgetMember { group, .. }
-            | Self::GrowVolume { group, .. }
-            | Self::RecreateSet { group, .. }
+            | Self::SetTemporary { group, .. }
             | Self::ReplaceVolume { group, .. }
             | Self::MarkDrained { group }
             | Self::StopGroup { group, .. }
@@ -463,12 +493,12 @@ impl fmt::Display for Step {
             Self::GrowVolume { claim, bytes, .. } => {
                 write!(f, "expand volume {claim} to {bytes} bytes")
             }
-            Self::RecreateSet { group, .. } => {
-                write!(
-                    f,
-                    "recreate the StatefulSet of group {group} for the larger volumes"
-                )
-            }
+            Self::RecreateSet { component, .. } => write!(
+                f,
+                "recreate the StatefulSet of {component} for other volumes"
+            ),
+            Self::ReplaceServer { pod, .. } => write!(f, "replace pod {} with an empty one", pod.0),
+            Self::SetTemporary { phase, .. } => f.write_str(change_of(*phase)),
             Self::ReplaceVolume { group, ordinal, .. } => write!(
                 f,
                 "replace the volume of member {ordinal} of group {group} with an empty one"
@@ -487,6 +517,15 @@ impl fmt::Display for Step {
                 write!(f, "delete the remaining objects of group {group}")
             }
         }
+    }
+}
+
+fn change_of(phase: Option<TemporaryPhase>) -> &'static str {
+    match phase {
+        Some(TemporaryPhase::Needed) => "add a temporary member",
+        Some(TemporaryPhase::Leaving) => "remove the temporary member",
+        Some(TemporaryPhase::NoRoom) => "go on without the temporary member, which cannot run",
+        None => "end the move",
     }
 }
 
@@ -528,6 +567,8 @@ pub enum WaitKind {
     Restore,
     /// A disk grows.
     Volume,
+    /// Servers move to new volumes.
+    Move,
     /// NameServers come or go.
     Scaling,
     /// A member's node is lost.
@@ -564,9 +605,12 @@ impl WaitKind {
             | Self::Eviction
             | Self::Failed => 10 * MINUTE,
             Self::Refused | Self::Rollout | Self::Security | Self::Volume => 30 * MINUTE,
-            Self::RolloutHalted | Self::Approval | Self::Deletion | Self::Drain | Self::Restore => {
-                24 * 60 * MINUTE
-            }
+            Self::RolloutHalted
+            | Self::Approval
+            | Self::Deletion
+            | Self::Drain
+            | Self::Restore
+            | Self::Move => 24 * 60 * MINUTE,
         }
     }
 }

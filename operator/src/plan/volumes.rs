@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a disk never shrinks, and the only copy of anything is given up by the user alone.
 
-use super::{Component, Draft, GroupWanted, Step, WaitKind};
+use super::{Component, Draft, GroupWanted, Step, WaitKind, moves};
 use crate::observe::{GroupSeen, ObjectsState, PodSeen, StuckReason, VolumePhase, VolumeSeen};
 
 /// Whether the set is made anew in this pass, so that its objects are not applied.
@@ -18,10 +18,11 @@ pub(super) fn plan(
     }
     lost(draft, index, seen);
     unused(draft, index, seen, wanted);
-    let Some(set) = seen.set.as_ref().filter(|set| set.volume_bytes > 0) else {
+    let Some(set) = seen.set.as_ref().filter(|set| set.storage.bytes > 0) else {
         return false;
     };
-    if set.volume_bytes == wanted.volume_bytes {
+    // A repair must not get a volume that a move has refused.
+    if set.storage == wanted.storage || moves::refusal(seen, wanted, seen.log_bytes()).is_some() {
         return false;
     }
     // The claim template of a set cannot be changed: first the disks, then a new set over the pods.
@@ -29,8 +30,8 @@ pub(super) fn plan(
     if !settled || seen.objects == ObjectsState::Waiting || draft.disturbs(index) {
         return false;
     }
-    let uid = set.uid.clone();
-    draft.step(Step::RecreateSet { group: index, uid })
+    let (component, uid) = (Component::Group(index), set.uid.clone());
+    draft.step(Step::RecreateSet { component, uid })
 }
 
 /// Whether the disk is asked to have the size it shall have.
@@ -54,8 +55,9 @@ fn grow(
         );
         draft.wait(component, pod.clone(), WaitKind::Volume, &reason);
     }
-    let bytes = wanted
-        .volume_bytes
+    let goes = volume.is_outdated(seen.set.as_ref(), &wanted.storage);
+    let least = if goes { 0 } else { wanted.storage.bytes };
+    let bytes = least
         .max(volume.requested)
         .max(expanded(volume, ordinal, seen, wanted));
     if bytes <= volume.requested {
@@ -70,8 +72,7 @@ fn grow(
         return true;
     }
     draft.step(Step::GrowVolume {
-        group: index,
-        ordinal,
+        component,
         claim: volume.name.clone(),
         bytes,
     });
@@ -129,7 +130,7 @@ fn lost(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
                 .as_ref()
                 .is_some_and(|stuck| stuck.reason == StuckReason::VolumeLost),
         };
-        if !gone && !pod.replace_asked {
+        if !gone && !seen.is_replaced_at_once(pod) {
             continue;
         }
         let alone = seen.pods.len() <= 1;

@@ -47,14 +47,12 @@ impl Note {
 #[must_use]
 pub fn of_step(step: &Step) -> Option<Note> {
     let text = step.to_string();
+    let of_part = match step.component() {
+        crate::plan::Component::Group(index) => About::Group(index),
+        _ => About::Cluster,
+    };
     let (about, reason) = match step {
-        Step::RestartPod { component, .. } => (
-            match component {
-                crate::plan::Component::Group(index) => About::Group(*index),
-                _ => About::Cluster,
-            },
-            EventReason::PodRestarted,
-        ),
+        Step::RestartPod { .. } => (of_part, EventReason::PodRestarted),
         Step::AddController { .. } | Step::RemoveController { .. } => {
             (About::Cluster, EventReason::ControllersScaled)
         }
@@ -71,8 +69,11 @@ pub fn of_step(step: &Step) -> Option<Note> {
         Step::FencePod { group, .. } => (About::Group(*group), EventReason::MemberFenced),
         Step::MarkDrained { group } => (About::Group(*group), EventReason::GroupDrained),
         Step::RemoveGroup { .. } => (About::Cluster, EventReason::GroupRemoved),
-        Step::GrowVolume { group, .. } => (About::Group(*group), EventReason::VolumeExpanding),
-        Step::ReplaceVolume { group, .. } => (About::Group(*group), EventReason::VolumeReplaced),
+        Step::GrowVolume { .. } => (of_part, EventReason::VolumeExpanding),
+        Step::ReplaceVolume { .. } | Step::ReplaceServer { .. } => {
+            (of_part, EventReason::VolumeReplaced)
+        }
+        Step::SetTemporary { .. } => (of_part, EventReason::Moving),
         Step::RemoveFinalizer => (About::Cluster, EventReason::Deleted),
         Step::AddFinalizer
         | Step::Apply { .. }

@@ -425,6 +425,9 @@ fn transition(facts: &Facts<'_>, index: i32, previous: &BrokerGroupStatus) -> Op
         (Some(step), Some(wait)) if wait.kind == WaitKind::Failed => {
             (op_of_step(step)?, step.to_string(), wait.reason.clone())
         }
+        (Some(step), Some(wait)) if wait.kind == WaitKind::Move => {
+            ("Move", step.to_string(), wait.reason.clone())
+        }
         (Some(step), _) => (op_of_step(step)?, step.to_string(), step.to_string()),
         (None, Some(wait)) => (
             op_of_wait(wait.kind),
@@ -461,9 +464,11 @@ const fn op_of_step(step: &Step) -> Option<&'static str> {
         | Step::RemoveGroup { .. } => Some("ScaleIn"),
         Step::GrowVolume { .. } | Step::RecreateSet { .. } => Some("ExpandVolume"),
         Step::ReplaceVolume { .. } => Some("ReplaceVolume"),
+        Step::SetTemporary { .. } => Some("Move"),
         Step::AddFinalizer
         | Step::RemoveFinalizer
         | Step::DeleteOwnVolume { .. }
+        | Step::ReplaceServer { .. }
         | Step::Apply { .. }
         | Step::PushNameServerConfig { .. }
         | Step::PushControllerConfig { .. }
@@ -487,6 +492,7 @@ const fn op_of_wait(kind: WaitKind) -> &'static str {
         WaitKind::Drain => "ScaleIn",
         WaitKind::Restore => "Restore",
         WaitKind::Opening | WaitKind::Scaling => "ScaleOut",
+        WaitKind::Move => "Move",
         WaitKind::Volume => "ExpandVolume",
         WaitKind::Config => "PushConfig",
         WaitKind::Deletion => "Deletion",

@@ -239,6 +239,8 @@ pub(super) fn progressing(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let rolling = outdated || last_pods_come_back(facts);
     let (truth, reason, message) = if waits(WaitKind::RolloutHalted).is_some() {
         (Truth::True, R::RolloutPaused, text(WaitKind::RolloutHalted))
+    } else if waits(WaitKind::Move).is_some() {
+        (Truth::True, R::Moving, text(WaitKind::Move))
     } else if !facts.observed.opened_once()
         && !facts.desired.hibernated
         && (waits(WaitKind::Provisioning).is_some() || migration::followers(facts).is_none())
@@ -266,10 +268,11 @@ pub(super) fn progressing(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         (Truth::True, R::SwitchingOver, message)
     } else if let Some(message) = scaling(facts) {
         (Truth::True, R::Scaling, message)
-    } else if facts.observed.groups.values().any(|group| {
-        let mut volumes = group.volumes.values();
-        volumes.any(crate::observe::VolumeSeen::is_growing)
-    }) {
+    } else if facts
+        .observed
+        .volumes()
+        .any(crate::observe::VolumeSeen::is_growing)
+    {
         (Truth::True, R::ExpandingStorage, text(WaitKind::Volume))
     } else {
         (Truth::False, R::Idle, "no change is in progress".to_owned())
@@ -522,6 +525,10 @@ pub(super) fn config(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
 pub(super) fn storage(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let mut set =
         |truth, reason, message: &str| conditions.set(T::StorageReady, truth, reason, message);
+    let mut waits = facts.plan.waits.iter();
+    if let Some(wait) = waits.find(|it| it.kind == WaitKind::Move) {
+        return set(Truth::False, R::Moving, &wait.reason);
+    }
     for (index, group) in wanted(facts) {
         let want = &facts.desired.groups[&index];
         let Some(group) = group.filter(|group| !group.volumes.is_empty()) else {
@@ -540,7 +547,7 @@ pub(super) fn storage(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
                 let message = format!("volume {name} is not bound yet");
                 return set(Truth::False, R::Provisioning, &message);
             }
-            if volume.is_growing() || volume.requested < want.volume_bytes {
+            if volume.is_growing() || volume.requested < want.storage.bytes {
                 let has = sized(volume.capacity.try_into().unwrap_or(i64::MAX));
                 if volume.expandable == Some(false) && !volume.is_growing() {
                     let message = format!(

@@ -40,7 +40,7 @@ pub(super) fn lost(facts: &Facts<'_>) -> Option<String> {
         "{}. Restore the node or, once it is powered off, release its pods and network volumes with `kubectl taint \
          node {first} node.kubernetes.io/out-of-service=:NoExecute`{}",
         shortened(&list.join("; "), LIST_MAX),
-        replacement(facts).unwrap_or_default()
+        replacement(facts).as_deref().unwrap_or(". With brokers.replaceOnLostNodeAfter, the operator replaces each server whose state the others hold")
     ))
 }
 

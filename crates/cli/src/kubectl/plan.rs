@@ -138,6 +138,10 @@ fn text(preview: &Preview) -> String {
     let live = preview.live.iter();
     lines.extend(live.map(|(broker, keys)| format!("set     {broker}: {}", keys.join(", "))));
     lines.extend(preview.restarts.iter().map(|pod| format!("restart {pod}")));
+    lines.extend(preview.moves.iter().map(|(name, outcome)| match outcome {
+        Ok(how) => format!("move    {name} {how}"),
+        Err(why) => format!("refuse  to move {name}: {why}"),
+    }));
     let removed = preview.removed.iter();
     lines.extend(removed.map(|group| format!("remove  {group}, once it is empty")));
     lines.extend(preview.abandoned_archives.iter().map(|(broker, url)| {

@@ -93,7 +93,7 @@ pub(super) fn broken_image(group: &Group<'_>) -> Found {
     Ok(format!("(told after {seconds:.1} s)"))
 }
 
-/// A disk grows, and never shrinks.
+/// A disk grows in place.
 pub(super) fn disk(group: &Group<'_>) -> Found {
     let (cluster, kube) = (&group.cluster, group.cluster.kube);
     let classes = kube
@@ -112,15 +112,6 @@ pub(super) fn disk(group: &Group<'_>) -> Found {
     })?;
     cluster.until_ready(CHANGE)?;
     anyhow::ensure!(cluster.pods()? == before, "growing a disk changed pods");
-    let shrunk = cluster.patch(r#"{"spec":{"brokers":{"storage":{"size":"1Gi"}}}}"#);
-    let refusal = shrunk
-        .err()
-        .map(|error| error.to_string())
-        .unwrap_or_default();
-    anyhow::ensure!(
-        refusal.contains("storage"),
-        "shrinking was not refused: {refusal:?}"
-    );
     Ok(String::new())
 }
 

@@ -28,17 +28,13 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     tools(kube)?;
     let (minio, cluster) = (Minio::start(kube)?, RocketMq::prepare(kube, NAME)?);
     let bucket = minio.offer_to(cluster.namespace())?;
-    let group = Group::up_in(cluster, NAME, (&spec(&bucket, 0), SINGLE))?;
+    let group = Group::up_in(cluster, NAME, (&spec(&bucket, 0, PORT), SINGLE))?;
     let (cluster, namespace) = (&group.cluster, group.cluster.namespace());
     let master = || Container::of(kube, namespace, &group.master()?);
     let sent = fill(cluster)?;
-    let broker = master()?;
-    broker.in_folder(LOG, "touch -c -d '100 hours ago' *")?;
-    until(CHANGE, "the old log files expire", || {
-        Ok(log_start(&broker)? >= EXPIRED)
-    })?;
+    expire(&master()?)?;
 
-    cluster.apply(&spec(&bucket, 2))?;
+    cluster.apply(&spec(&bucket, 2, PORT))?;
     cluster.until_ready(2 * CHANGE)?;
     group.until_in_sync("3/3")?;
     let lost = group.master()?;
@@ -46,11 +42,32 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     group.until_moved(FAILOVER, &lost)?;
     group.until_in_sync("3/3")?;
     cluster.delete()?;
-    cluster.begin(&spec(&bucket, 2))?;
+    cluster.begin(&spec(&bucket, 2, PORT))?;
 
+    read_from_bucket(&group, PORT, &sent)?;
+    cluster.until(CHANGE, "the new cluster is archived", |it| {
+        is(it, "Archived")
+    })?;
+    Ok(format!("({} messages)", sent.len()))
+}
+
+pub(super) fn expire(broker: &Container) -> anyhow::Result<()> {
+    broker.in_folder(LOG, "touch -c -d '100 hours ago' *")?;
+    until(CHANGE, "the old log files expire", || {
+        Ok(log_start(broker)? >= EXPIRED)
+    })
+}
+
+pub(super) fn read_from_bucket(
+    group: &Group<'_>,
+    port: u16,
+    sent: &BTreeSet<String>,
+) -> anyhow::Result<()> {
+    let kube = group.cluster.kube;
+    let master = Container::of(kube, group.cluster.namespace(), &group.master()?)?;
     let folder = tempfile::tempdir()?;
     let mut jobs = Jobs::start(&[Library::Java], folder.path())?;
-    let name_server = name_server_outside(kube, PORT.into())?;
+    let name_server = name_server_outside(kube, port.into())?;
     jobs.gate(Library::Java, MESSAGES)?;
     jobs.order(
         Library::Java,
@@ -59,17 +76,11 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     jobs.await_job("billing", "every message", |it| {
         Ok(sent.iter().all(|label| it.done.contains(label)))
     })?;
-    ensure!(
-        log_start(&master()?)? >= EXPIRED,
-        "the bucket was not needed"
-    );
-    cluster.until(CHANGE, "the new cluster is archived", |it| {
-        is(it, "Archived")
-    })?;
-    Ok(format!("({} messages)", sent.len()))
+    ensure!(log_start(&master)? >= EXPIRED, "the bucket was not needed");
+    Ok(())
 }
 
-fn spec(bucket: &str, replicas: u8) -> String {
+pub(super) fn spec(bucket: &str, replicas: u8, port: u16) -> String {
     let hours: Vec<String> = (0..24).map(|hour| format!("{hour:02}")).collect();
     let spec = format!(
         "{{nameServer: {{replicas: 1}}, archive: {{{bucket}}}, brokers: {{groups: 1, \
@@ -77,11 +88,12 @@ fn spec(bucket: &str, replicas: u8) -> String {
          config: {{mappedFileSizeCommitLog: '{FILE_BYTES}', deleteWhen: '{}'}}}}}}",
         hours.join(";")
     );
-    opened(&spec, PORT)
+    opened(&spec, port)
 }
 
 /// Creates the topic and a consumer group that has all of it left. Returns the labels of the messages.
-fn fill(cluster: &RocketMq<'_>) -> anyhow::Result<BTreeSet<String>> {
+pub(super) fn fill(cluster: &RocketMq<'_>) -> anyhow::Result<BTreeSet<String>> {
+    let owner = cluster.name();
     let (kube, namespace) = (cluster.kube, cluster.namespace());
     for (kind, short, name, more) in [
         ("Topic", "rmqt", "audit", ", retention: 400d"),
@@ -89,7 +101,7 @@ fn fill(cluster: &RocketMq<'_>) -> anyhow::Result<BTreeSet<String>> {
     ] {
         kube.apply(&format!(
             "{{apiVersion: rocketmq.rs/v1alpha1, kind: {kind}, \
-             metadata: {{name: {name}, namespace: {namespace}}}, spec: {{cluster: {NAME}{more}}}}}"
+             metadata: {{name: {name}, namespace: {namespace}}}, spec: {{cluster: {owner}{more}}}}}"
         ))?;
         kube.until_object((namespace, short, name), CHANGE, "it is applied", |it| {
             is(it, "Ready")
@@ -105,7 +117,7 @@ fn fill(cluster: &RocketMq<'_>) -> anyhow::Result<BTreeSet<String>> {
     }
     let reset = [
         "reset-offsets",
-        NAME,
+        owner,
         "--consumer-group=billing",
         "--topic=audit",
         "--to=first",

@@ -8,6 +8,7 @@ use super::super::cluster::KubeCluster;
 use super::super::command::timeout;
 use super::super::minio::Minio;
 use super::super::rocketmq::{CHANGE, RocketMq, condition, is, message};
+use super::storage::{SECOND_CLASS, add_class, ensure_all};
 use super::under_load::name_server_outside;
 use crate::poll::until_done;
 use crate::suite::lifecycle::{
@@ -98,6 +99,22 @@ pub(super) fn adoptions(kube: &KubeCluster) -> Found {
     )
 }
 
+/// On Kubernetes, `Tune` moves the brokers to smaller volumes of another class, or back.
+pub(super) fn moves(kube: &KubeCluster) -> Found {
+    add_class(kube)?;
+    let steps = "AddReplica Start Send(Retried,Orders) Send(Dead,Orders) Send(Lite,Sessions) \
+                 Send(Transactional,Orders) Send(Timer,Orders) Send(InFlight,Orders) Tune \
+                 Send(Delayed,Orders) Send(Batch,Orders) RemoveReplica Tune";
+    play(
+        kube,
+        Script {
+            steps,
+            port: 31641,
+            ..Script::default()
+        },
+    )
+}
+
 fn play(kube: &KubeCluster, script: Script) -> Found {
     kube.own()?;
     let life: Life = script.steps.parse()?;
@@ -153,7 +170,13 @@ impl Administrator<'_> {
         if confirmed == Some(Change::RemoveGroup) {
             cluster["spec"]["scaleIn"]["giveUp"] = json!(self.script.give_up);
         }
-        let mut items = shape.objects(NAME);
+        if shape.is_tuned {
+            cluster["spec"]["brokers"]["storage"] = json!({"class": SECOND_CLASS, "size": "512Mi"});
+        }
+        // Kubernetes refuses the change of a topic's type that `Tune` makes on one host.
+        let mut untuned = *shape;
+        untuned.is_tuned = false;
+        let mut items = untuned.objects(NAME);
         items.push(cluster);
         for object in &mut items {
             object["metadata"]["namespace"] = self.cluster.namespace().into();
@@ -287,6 +310,17 @@ impl Driver for Administrator<'_> {
             (Attempt::First, Change::ArchiveOff) => self.until_held("give-up-archive"),
             (Attempt::Drained, Change::RemoveGroup) if !give_up.is_empty() => {
                 self.until_held(&format!("add {} to", give_up.join(" and ")))
+            }
+            (_, Change::Tune) => {
+                self.cluster
+                    .until(3 * CHANGE, "the move has ended", |it| is(it, "Stable"))?;
+                let class = if to.is_tuned {
+                    SECOND_CLASS
+                } else {
+                    "standard"
+                };
+                ensure_all(&self.cluster, "broker", "/spec/storageClassName", class)?;
+                self.until_applied()
             }
             _ => self.until_applied(),
         }

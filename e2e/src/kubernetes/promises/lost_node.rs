@@ -34,7 +34,9 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     let seconds = started.elapsed().as_secs_f64();
     let text = message(&object, "NodesHealthy");
     anyhow::ensure!(
-        text.contains(&node) && text.contains("replace lost --pod"),
+        text.contains(&node)
+            && text.contains("lost-controller-")
+            && text.contains("replace lost --pod"),
         "{text}"
     );
     until(READY, "an event names the node", || {
@@ -54,10 +56,23 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
         claim()?["uid"] != before["uid"],
         "the member kept its volume"
     );
-    drop(outage);
-    cluster.until(CHANGE, "the node is back", |object| {
-        is(object, "NodesHealthy")
+    let object = cluster.until(CHANGE, "every server runs without the node", |it| {
+        is(it, "Stable")
     })?;
+    anyhow::ensure!(
+        object["status"]["controllers"]["ready"] == 3,
+        "{}",
+        object["status"]
+    );
+    drop(outage);
+    kube.slow_kubectl(&[
+        "wait",
+        "--for=condition=Ready",
+        "node",
+        &node,
+        &timeout(CHANGE),
+    ])?;
+
     cluster.until_ready(CHANGE)?;
     group.switch_over(&["--to", &pod])?;
     cluster.send_and_count(topic, 5, 10)?;

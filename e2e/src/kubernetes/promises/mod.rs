@@ -50,6 +50,7 @@ mod routes;
 mod scale;
 mod security;
 mod stage;
+mod storage;
 mod teams;
 mod together;
 mod two;
@@ -346,6 +347,26 @@ pub(super) const LATE: &[Promise] = &[
         order::reversals,
     ),
     promise(
+        "lifecycle-moves",
+        "every kind of message survives a move to other volumes, and the move back",
+        lifecycle::moves,
+    ),
+    promise(
+        "move-class",
+        "a pair moves to another class with its history, and no send fails",
+        storage::class,
+    ),
+    promise(
+        "move-node",
+        "a single broker moves to another node and to half the size, and no send fails",
+        storage::node,
+    ),
+    promise(
+        "move-kills",
+        "a move resumes when the operator, the master and the new member are killed",
+        storage::kills,
+    ),
+    promise(
         "lifecycle-history",
         "the Java client reads a topic from the bucket after new replicas, a failover and a new cluster on the volumes",
         history::check,
@@ -362,7 +383,7 @@ pub(super) const LATE: &[Promise] = &[
     ),
     promise(
         "node-lost",
-        "a lost node is named, and its member is replaced once the manifest allows it",
+        "a lost node is named, and its broker, controller and NameServer are replaced once the manifest allows it",
         lost_node::check,
     ),
     on(

@@ -149,7 +149,7 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
     on(
         &stage::EDITED,
         "volume-growth",
-        "a disk grows while its broker runs, and never shrinks",
+        "a disk grows while its broker runs",
         edits::disk,
     ),
     on(

@@ -156,7 +156,10 @@ fn endure(group: &Group<'_>, happen: impl FnOnce() -> Found) -> Found {
 }
 
 /// As [`endure`], and returns the client's counts.
-fn observe(group: &Group<'_>, happen: impl FnOnce() -> Found) -> anyhow::Result<(String, Said)> {
+pub(super) fn observe(
+    group: &Group<'_>,
+    happen: impl FnOnce() -> Found,
+) -> anyhow::Result<(String, Said)> {
     observe_on(group, &group.cluster.new_topic()?, happen)
 }
 

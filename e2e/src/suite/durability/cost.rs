@@ -11,6 +11,7 @@ use crate::suite::fixtures::group::Group;
 use crate::suite::fixtures::load::Shared;
 use crate::suite::fixtures::run::Run;
 use anyhow::Context as _;
+use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -42,6 +43,7 @@ enum Subject {
     Sends,
     Pulls,
     Scrub,
+    Copy,
     Failover,
 }
 
@@ -74,6 +76,10 @@ impl CostOptions {
     /// One figure of a run of `rocketmq bench` against the group's master.
     fn bench(&self, group: &Group, words: &[&str], figure: &str) -> anyhow::Result<f64> {
         group.await_whole()?;
+        self.bench_now(group, words, figure)
+    }
+
+    fn bench_now(&self, group: &Group, words: &[&str], figure: &str) -> anyhow::Result<f64> {
         let output = Command::new(program()?)
             .args(["bench", "-o", "json"])
             .args(words)
@@ -132,7 +138,7 @@ pub fn compare_cost(options: &CostOptions) -> anyhow::Result<bool> {
     let mut out = std::io::stdout().lock();
     writeln!(
         out,
-        "Medians for a group of three. Baseline: commit {FORMAT_2}; for the scrub, this build without \
+        "Medians for a group of three. Baseline: commit {FORMAT_2}; for the scrub and the copy, this build without \
          it.\n{:<32}{:>10}{:>10}{:>7}  LIMIT",
         "", "BASELINE", "NOW", "RATIO"
     )?;
@@ -194,9 +200,12 @@ fn rates(
     if options.wants(Subject::Sends) {
         rate("quorum sends, messages/s", &["send"])?;
     }
+    let [baseline, now] = groups;
+    drop(baseline);
+    if options.wants(Subject::Copy) {
+        rows.push(copy(options, &now)?);
+    }
     if options.wants(Subject::Scrub) {
-        let [baseline, now] = groups;
-        drop(baseline);
         rows.push(scrub(options, &now)?);
     }
     Ok(())
@@ -238,6 +247,57 @@ fn scrub(options: &CostOptions, group: &Group) -> anyhow::Result<Row> {
         Ok(p99)
     })?;
     let limit = Limit::AtMost(1.1);
+    Ok(Row {
+        name,
+        limit,
+        samples,
+    })
+}
+
+/// A pair takes sends at the scrub's pace, while the third member is stopped or copies at the rate of a move.
+fn copy(options: &CostOptions, group: &Group) -> anyhow::Result<Row> {
+    const RATE: i64 = 32 << 20;
+    let name = "send p99 during a copy, µs";
+    let pace = format!(
+        "--rate={:.0}",
+        options.bench(group, &["send"], "/rate")? / 4.0
+    );
+    let (master, third) = (group.master()?, group.replica()?);
+    let end = |addr: &str| {
+        group
+            .runtime
+            .block_on(group.admin.runtime(addr))?
+            .log_end
+            .context("no log")
+    };
+    let keys = BTreeMap::from([("haCopyBytesPerSecond".to_owned(), RATE.to_string())]);
+    group
+        .runtime
+        .block_on(group.admin.set_broker_config(&master.addr, &keys))?;
+    let samples = options.in_turn(name, |side| {
+        group.signal(&third.name, Signal::STOP)?;
+        group.await_set(2, "a pair")?;
+        let stopped_at = end(&master.addr)?;
+        while end(&master.addr)? < stopped_at + 6 * RATE {
+            options.bench_now(group, &["send"], "/rate")?;
+        }
+        group.signal(&third.name, [Signal::STOP, Signal::KILL][side])?;
+        until_done(LIMIT, "a running copy", || {
+            anyhow::ensure!(
+                side == 0 || end(&third.addr)? > stopped_at,
+                "it has not begun"
+            );
+            Ok(())
+        })?;
+        let p99 = options.bench_now(group, &["send", &pace], "/latency_micros/p99")?;
+        anyhow::ensure!(
+            group.decided()?.in_sync_replicas.len() == 2,
+            "the copy ended first: lower --duration"
+        );
+        group.signal(&third.name, Signal::CONT)?;
+        group.await_whole().map(|()| p99)
+    })?;
+    let limit = Limit::AtMost(2.0);
     Ok(Row {
         name,
         limit,

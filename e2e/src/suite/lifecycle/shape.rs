@@ -53,8 +53,8 @@ pub(crate) struct Shape {
     pub(crate) archive: Option<u8>,
     pub(crate) retains_by_default: bool,
     pub(crate) has_quotas: bool,
-    pub(super) is_tuned: bool,
     pub(super) keeps_order: bool,
+    pub(crate) is_tuned: bool,
     pub(crate) is_secured: bool,
     /// Whether the previous release runs.
     pub(crate) is_earlier: bool,

@@ -113,7 +113,8 @@ pub struct BrokersSpec {
 
     /// If set, a member whose node has been lost for this long, such as `30m`, gets a new pod and an
     /// empty volume, provided that the other members have all of its messages. Meant for local
-    /// volumes. If omitted, the operator only reports the lost node.
+    /// volumes. It applies to controllers and NameServers too. If omitted, the operator only reports
+    /// the lost node.
     #[x_kube(validation = Rule::new("duration(self) >= duration('30s')")
         .message(crate::rules::LOST_NODE_DELAY))]
     pub replace_on_lost_node_after: Option<DurationText>,
@@ -131,28 +132,25 @@ pub struct BrokersSpec {
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[x_kube(
     validation = Rule::new(
-        "has(self.class) == has(oldSelf.class) && (!has(self.class) || self.class == oldSelf.class)"
-    ).message("storage.class is immutable"),
-    validation = Rule::new(
         "!has(self.autoExpand) || \
          quantity(self.autoExpand.limit).compareTo(quantity(self.size)) >= 0"
     ).message(crate::rules::EXPAND_LIMIT)
 )]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StorageSpec {
-    /// Name of the StorageClass. If omitted, the default class is used. Immutable.
+    /// Name of the StorageClass. If omitted, the default class is used. A change moves the
+    /// brokers to new volumes.
     #[schemars(length(min = 1, max = 253))]
     pub class: Option<String>,
-    /// Size of the volume. It can only be increased.
+    /// Size of the volume. A larger one expands the volumes, and a smaller one moves the brokers to
+    /// new ones.
     #[serde(default = "defaults::storage_size")]
     #[x_kube(
-        validation = Rule::new("quantity(self).compareTo(quantity(oldSelf)) >= 0")
-            .message("storage.size may only grow"),
         validation = Rule::new("quantity(self).compareTo(quantity('0')) > 0")
             .message(crate::rules::SIZE_NOT_ZERO)
     )]
     pub size: ByteQuantity,
-    /// Whether the volume of a removed broker is kept (`Retain`) or deleted (`Delete`).
+    /// Whether the volume of a removed or moved broker is kept (`Retain`) or deleted (`Delete`).
     #[serde(default)]
     pub retain_policy: RetainPolicy,
     /// Automatic volume expansion. If omitted, volumes grow only when `size` is increased.
@@ -284,8 +282,7 @@ pub struct GroupOverride {
     pub groups: Vec<i32>,
     /// Resource requests and limits of these groups' brokers. Replaces `brokers.resources`.
     pub resources: Option<ResourcesSpec>,
-    /// Volume size of these groups' brokers. Replaces `brokers.storage.size`. It can only be
-    /// increased.
+    /// Volume size of these groups' brokers. Replaces `brokers.storage.size`.
     pub storage_size: Option<ByteQuantity>,
     /// Zone that these groups run in (`topology.kubernetes.io/zone`).
     #[schemars(length(min = 1, max = 63))]

@@ -238,11 +238,11 @@ fn protections_without_internal_tls_are_refused_at_admission_and_by_validation()
 }
 
 #[test]
-fn storage_only_grows() {
+fn storage_grows_and_shrinks() {
     let size = |size: &str| format!("brokers: {{storage: {{size: {size}}}}}");
     assert_eq!(update(&size("20Gi"), &size("0.5Ti")), "ok");
     assert_eq!(update(&size("1Gi"), &size("1024Mi")), "ok");
-    assert!(update(&size("20Gi"), &size("19Gi")).contains("may only grow"));
+    assert_eq!(update(&size("20Gi"), &size("19Gi")), "ok");
 }
 
 #[test]

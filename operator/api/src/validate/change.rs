@@ -33,12 +33,6 @@ pub fn validate_change(old: &RocketMQCluster, new: &RocketMQCluster) -> Vec<Prob
         &was.name_prefix,
         &is.name_prefix,
     );
-    immutable(
-        &mut found,
-        Field::Spec("brokers.storage.class".to_owned()),
-        was.storage.class.as_deref().unwrap_or("the default class"),
-        is.storage.class.as_deref().unwrap_or("the default class"),
-    );
     if was.names != is.names {
         found.rule("brokers.names", rules::NAMES_IMMUTABLE);
     }
@@ -47,12 +41,6 @@ pub fn validate_change(old: &RocketMQCluster, new: &RocketMQCluster) -> Vec<Prob
     }
     if old.spec.name_server.port != new.spec.name_server.port && !old.spec.operation.hibernated {
         found.rule("nameServer.port", rules::NAME_SERVER_PORT_CHANGE);
-    }
-    let shrunk = (0..was.groups.min(is.groups))
-        .any(|group| is.storage_size(group).bytes() < was.storage_size(group).bytes());
-    if shrunk {
-        let says = "may only grow, for every group: volumes cannot shrink";
-        found.add(Field::StorageSize, Reason::Rule { says });
     }
     found.0
 }
@@ -139,15 +127,7 @@ mod tests {
             "clusterName: b, brokers: {groups: 2, namePrefix: x, storage: {class: fast, size: 10Gi}}",
         );
         let fields: Vec<_> = found.iter().filter_map(|p| p.split(':').next()).collect();
-        assert_eq!(
-            fields,
-            [
-                "spec.clusterName",
-                "spec.brokers.namePrefix",
-                "spec.brokers.storage.class",
-                "spec.brokers.storage.size"
-            ]
-        );
+        assert_eq!(fields, ["spec.clusterName", "spec.brokers.namePrefix"]);
     }
 
     #[test]
@@ -163,14 +143,6 @@ mod tests {
         }
         let found = problems(three, "controller: {storage: {size: 2Gi}}");
         assert!(found.len() == 1 && found[0].contains("storage is immutable"));
-    }
-
-    #[test]
-    fn a_disk_that_one_override_shrinks_is_found() {
-        let old = "brokers: {groupOverrides: [{groups: [1], storageSize: 40Gi}]}";
-        let new = "brokers: {groupOverrides: [{groups: [1], storageSize: 30Gi}]}";
-        assert!(problems(old, new)[0].contains("may only grow"));
-        assert!(problems(new, old).is_empty());
     }
 
     #[test]

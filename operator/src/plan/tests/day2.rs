@@ -437,12 +437,12 @@ fn a_disk_grows_and_the_set_is_made_anew_over_its_pods() {
         [
             "expand volume data-a-broker-0-0 to 32212254720 bytes",
             "apply objects of group 0",
-            "recreate the StatefulSet of group 0 for the larger volumes",
+            "recreate the StatefulSet of group 0 for other volumes",
             "apply objects of group 0",
         ]
     );
     let group = &world.observed.groups[&0];
-    assert_eq!(group.set.as_ref().unwrap().volume_bytes, 30 << 30);
+    assert_eq!(group.set.as_ref().unwrap().storage.bytes, 30 << 30);
     assert_eq!(group.pods[0].uid, uid, "no pod was restarted");
 }
 

@@ -9,11 +9,14 @@ mod learners;
 mod lives;
 mod master_zone;
 pub(crate) mod migrations;
+mod moves;
+mod own_volumes;
 mod repairs;
 mod replicas;
 pub(crate) mod replication;
 pub(crate) mod restores;
 pub(crate) mod world;
+mod world_volumes;
 
 use super::*;
 use crate::observe::PodSeen;

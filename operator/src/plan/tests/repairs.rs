@@ -89,7 +89,8 @@ fn a_pod_whose_disk_somebody_deleted_is_not_rolled_while_it_has_the_only_copy() 
 #[test]
 fn where_every_member_is_needed_a_disk_goes_when_a_loss_is_accepted() {
     let pair = "brokers: {groups: 1, replicasPerGroup: 1, replication: {minInSync: 2}}";
-    let (mut world, desired) = running(pair);
+    let (mut world, mut desired) = running(pair);
+    desired.groups.get_mut(&0).unwrap().moves_in_place = true;
     member(&mut world, 1).replace_asked = true;
     let (steps, _) = pass(&mut world, &desired, 4);
     assert_eq!(texts(&steps), Vec::<String>::new());

@@ -242,58 +242,18 @@ fn a_master_with_a_lost_disk_hands_over_before_it_gets_another() {
 }
 
 #[test]
-fn a_healthy_replica_gets_an_empty_disk_when_somebody_asks_and_copies_everything_anew() {
-    let (mut world, desired) = running(THREE);
-    member(&mut world, 1).replace_asked = true;
-    let told = texts(&run(&mut world, &desired));
-    assert_eq!(
-        told[0],
-        "replace the volume of member 1 of group 0 with an empty one"
-    );
-    assert_eq!(group(&world).broker(1).unwrap().broker_id, 4);
-    assert!(group(&world).in_sync(1));
-    assert_eq!(group(&world).master(), Some(0));
-}
-
-#[test]
-fn a_healthy_master_hands_over_before_it_gets_an_empty_disk() {
-    let (mut world, desired) = running(THREE);
-    member(&mut world, 0).replace_asked = true;
-    let told = texts(&run(&mut world, &desired));
-    assert_eq!(
-        told[..2],
-        [
-            "make a-broker-0-1 master: the master's volume is lost or about to be replaced",
-            "replace the volume of member 0 of group 0 with an empty one",
-        ]
-    );
-    assert!(group(&world).in_sync(0));
-}
-
-#[test]
-fn a_disk_that_works_stays_while_too_few_others_have_everything() {
-    let (mut world, desired) = running(THREE);
-    world.settle(&desired, 0);
-    member(&mut world, 1).replace_asked = true;
-    let last = group(&world).broker(2).unwrap().broker_id;
-    let seen = world.observed.groups.get_mut(&0).unwrap();
-    seen.sync.as_mut().unwrap().in_sync.remove(&last);
-    let refused = plan(&world.observed, &desired, world.now);
-    assert!(texts(&refused.steps).is_empty(), "{refused:?}");
-    let why = "1 other members have all messages, but 2 are required";
-    let waits = &refused.waits;
-    assert!(
-        waits.iter().any(|wait| wait.reason.ends_with(why)),
-        "{waits:?}"
-    );
-}
-
-#[test]
 fn two_members_whose_disks_go_do_not_hand_mastership_back_and_forth() {
     let pair = "brokers: {groups: 1, replicasPerGroup: 1, replication: {minInSync: 2}}";
     let (mut world, desired) = running(pair);
-    for ordinal in [0, 1] {
-        member(&mut world, ordinal).replace_asked = true;
+    for volume in world
+        .observed
+        .groups
+        .get_mut(&0)
+        .unwrap()
+        .volumes
+        .values_mut()
+    {
+        volume.phase = VolumePhase::Lost;
     }
     let (steps, last) = pass(&mut world, &desired, 4);
     assert_eq!(texts(&steps), Vec::<String>::new());

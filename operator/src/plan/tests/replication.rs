@@ -17,6 +17,10 @@ pub(crate) struct Replication {
     /// The id that stands on each disk, by the disk's UID.
     ids: BTreeMap<String, i64>,
     next: i64,
+    /// How many passes a new member needs for its copy.
+    pub(crate) copy_passes: u32,
+    /// Passes that each member still needs.
+    pub(crate) copying: BTreeMap<i64, u32>,
     elections: Vec<ElectionSeen>,
 }
 
@@ -53,6 +57,7 @@ impl Replication {
                 && !self.ids.contains_key(&volume.uid)
             {
                 self.next += 1;
+                self.copying.insert(self.next, self.copy_passes);
                 self.ids.insert(volume.uid.clone(), self.next);
                 let known = MemberKnown {
                     address: address(index, pod.ordinal),
@@ -82,7 +87,12 @@ impl Replication {
             }
         }
         if let Some(master) = self.master {
+            self.copying.retain(|_, left| *left > 0);
             self.in_sync = candidates;
+            for (id, left) in &mut self.copying {
+                *left -= u32::from(alive.contains(id));
+                self.in_sync.remove(id);
+            }
             self.in_sync.insert(master);
         }
     }

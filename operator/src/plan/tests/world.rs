@@ -8,7 +8,7 @@ use crate::config_keys::KeyChange;
 use crate::observe::model::{KEY_NAME_SERVERS, KEY_PERMISSION, PERMISSION_NEW};
 use crate::observe::{
     Answer, Backlog, BrokerSeen, GroupSeen, NameServerView, ObjectsState, Observed, PodSeen,
-    SetSeen, Stuck, StuckReason, VolumePhase, VolumeSeen,
+    SetSeen, Storage, Stuck, StuckReason, VolumePhase, VolumeSeen,
 };
 use crate::plan::{Component, Desired, Step, candidates_now, members_now};
 use rmq_operator_api::{DrainPhase, parse_manifest};
@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Applied {
     replicas: i32,
     revision: String,
-    volume_bytes: u64,
+    storage: Storage,
     drain: bool,
 }
 
@@ -36,6 +36,8 @@ pub(crate) struct World {
     pub(crate) version: String,
     /// Pods with this template cannot run.
     pub(crate) bad_template: Option<String>,
+    /// Pods that no node takes.
+    pub(crate) no_room: BTreeSet<String>,
     /// Groups whose brokers do not answer.
     pub(crate) silent: BTreeSet<i32>,
     /// Topics, by group, as hashes. They outlive pods, not disks.
@@ -118,6 +120,7 @@ impl World {
             template: "t1".to_owned(),
             version: "0.1.0".to_owned(),
             bad_template: None,
+            no_room: BTreeSet::new(),
             silent: BTreeSet::new(),
             metadata: BTreeMap::new(),
             backlog: BTreeMap::new(),
@@ -139,18 +142,15 @@ impl World {
     }
 
     fn built(&self, desired: &Desired, component: Component) -> Applied {
-        let (replicas, volume_bytes, drain) = match component {
-            Component::Shared => (0, 0, false),
-            Component::NameServers => (desired.name_servers.replicas, 0, false),
-            Component::Controllers => (desired.controllers.replicas, 0, false),
-            Component::Proxies => (desired.proxies, 0, false),
+        let none = Storage::default();
+        let (replicas, storage, drain) = match component {
+            Component::Shared => (0, &none, false),
+            Component::NameServers => (desired.name_servers.replicas, &none, false),
+            Component::Controllers => (desired.controllers.replicas, &none, false),
+            Component::Proxies => (desired.proxies, &none, false),
             Component::Group(index) => match desired.groups.get(&index) {
-                Some(wanted) if desired.hibernated => (0, wanted.volume_bytes, false),
-                Some(wanted) => (
-                    self.members(index, wanted.members),
-                    wanted.volume_bytes,
-                    false,
-                ),
+                Some(wanted) if desired.hibernated => (0, &wanted.storage, false),
+                Some(wanted) => (self.members(index, wanted.members), &wanted.storage, false),
                 // A group that drains is built as it is, but for the sign that it drains; one that
                 // slept wakes with the others, since only a running one can be drained.
                 None => {
@@ -160,15 +160,14 @@ impl World {
                         Some(applied) => applied.replicas.max(1),
                         None => 1,
                     };
-                    let bytes = as_is.map_or(0, |applied| applied.volume_bytes);
-                    (replicas, bytes, true)
+                    (replicas, as_is.map_or(&none, |it| &it.storage), true)
                 }
             },
         };
         Applied {
             replicas,
             revision: self.revision(desired, component),
-            volume_bytes,
+            storage: storage.clone(),
             drain,
         }
     }
@@ -202,18 +201,16 @@ impl World {
         let replication = self.replication.get(&index);
         let master = replication.and_then(|replication| replication.master_ordinal(group));
         let volumes: Vec<i32> = group.volumes.keys().copied().collect();
-        members_now(wanted, running, master, &volumes)
+        members_now(
+            wanted + i32::from(group.extra().is_some()),
+            running,
+            master,
+            &volumes,
+        )
     }
 
     fn state(&self, desired: &Desired, component: Component) -> ObjectsState {
-        let has_set = match component {
-            Component::Group(index) => self
-                .observed
-                .groups
-                .get(&index)
-                .is_some_and(|group| group.set.is_some()),
-            _ => true,
-        };
+        let has_set = component == Component::Proxies || component.set(&self.observed).is_some();
         match self.applied.get(&component) {
             Some(applied) if *applied == self.built(desired, component) && has_set => {
                 ObjectsState::Same
@@ -356,7 +353,12 @@ impl World {
             } else if let Some(pod) = pods.iter_mut().find(|pod| pod.ordinal == ordinal)
                 && !pod.ready
             {
-                if pod.revision.is_some() && pod.revision == self.bad_template {
+                if self.no_room.contains(&pod.name) {
+                    pod.stuck = Some(Stuck {
+                        reason: StuckReason::Unschedulable,
+                        message: "0/2 nodes are available".to_owned(),
+                    });
+                } else if pod.revision.is_some() && pod.revision == self.bad_template {
                     pod.stuck = Some(Stuck {
                         reason: StuckReason::CrashLoop,
                         message: "its container exited with code 1".to_owned(),
@@ -376,6 +378,9 @@ impl World {
         let Some(mut group) = self.observed.groups.remove(&index) else {
             return;
         };
+        if let Some((extra, wanted)) = group.temporary.as_mut().zip(desired.groups.get(&index)) {
+            extra.ordinal = wanted.members;
+        }
         if let Some(set) = group.set.clone() {
             let name = format!("a-{}", group.broker_name);
             group.pods = self.run_pods(std::mem::take(&mut group.pods), &set, &name);
@@ -385,10 +390,10 @@ impl World {
                     name: format!("data-{name}-{ordinal}"),
                     uid,
                     phase: VolumePhase::Bound,
-                    requested: set.volume_bytes,
-                    capacity: set.volume_bytes,
+                    requested: set.storage.bytes,
+                    class: set.storage.class.clone(),
                     expandable: Some(true),
-                    deleting: false,
+                    ..VolumeSeen::default()
                 });
                 volume.capacity = volume.requested;
             }
@@ -436,7 +441,9 @@ impl World {
         let quorum = self.observed.controllers.leader(controllers).is_some();
         let replication = self.replication.entry(index).or_default();
         if quorum {
-            let learns = |ordinal| group.pod(ordinal).is_some_and(is_learner);
+            let extra = group.temporary.map(|it| it.ordinal);
+            let learns =
+                |ordinal| group.pod(ordinal).is_some_and(is_learner) && extra != Some(ordinal);
             replication.settle(index, group, learns, self.now);
         }
         group.sync = Some(replication.seen(quorum));
@@ -559,14 +566,12 @@ impl World {
                 }
             }
             Step::RestartPod { component, uid, .. } => self.restart(*component, uid),
-            Step::RecreateSet { group, uid } | Step::StopGroup { group, uid } => {
+            Step::StopGroup { group, uid } => {
                 if let Some(group) = self.observed.groups.get_mut(group)
                     && group.set.as_ref().is_some_and(|set| set.uid == *uid)
                 {
                     group.set = None;
-                    if matches!(step, Step::StopGroup { .. }) {
-                        group.pods.clear();
-                    }
+                    group.pods.clear();
                 }
             }
             Step::MarkDrained { group } => {
@@ -579,7 +584,11 @@ impl World {
                 let volumes = &mut self.observed.cluster.volumes;
                 volumes.retain(|volume| volume.uid != *uid);
             }
-            Step::GrowVolume { .. } | Step::ReplaceVolume { .. } | Step::DeleteVolume { .. } => {
+            Step::GrowVolume { .. }
+            | Step::RecreateSet { .. }
+            | Step::SetTemporary { .. }
+            | Step::ReplaceServer { .. } => self.apply_to_claims(step),
+            Step::ReplaceVolume { .. } | Step::DeleteVolume { .. } => {
                 self.apply_to_disks(step);
             }
             Step::RemoveGroup { group } => {
@@ -611,19 +620,6 @@ impl World {
 
     fn apply_to_disks(&mut self, step: &Step) {
         match step {
-            Step::GrowVolume {
-                group,
-                ordinal,
-                bytes,
-                ..
-            } => {
-                if let Some(group) = self.observed.groups.get_mut(group)
-                    && let Some(volume) = group.volumes.get_mut(ordinal)
-                {
-                    assert!(volume.requested < *bytes, "a volume shrinks");
-                    volume.requested = *bytes;
-                }
-            }
             Step::ReplaceVolume { group, ordinal, .. } => {
                 self.overrides.remove(&(*group, *ordinal));
                 let seen = self.observed.groups.get_mut(group);
@@ -722,9 +718,8 @@ impl World {
             uid: before.map_or(set_uid, |before| before.uid.clone()),
             replicas: built.replicas,
             update_revision: Some(built.revision.clone()),
-            volume_bytes: before.map_or(built.volume_bytes, |before| before.volume_bytes),
-            deleting: false,
-            refused: None,
+            storage: before.map_or(&built.storage, |it| &it.storage).clone(),
+            ..SetSeen::default()
         };
         match component {
             Component::Shared => self.shared = true,

@@ -60,6 +60,11 @@ pub(crate) enum StepError {
     /// A new group did not get the declared users.
     #[error("{0}")]
     Users(String),
+    /// An old volume cannot be kept.
+    #[error(
+        "cannot retain PersistentVolume {0}: set the operator's chart values rbac.readNodes and rbac.retainVolumes, or set brokers.storage.retainPolicy to Delete: {1}"
+    )]
+    Retain(String, String),
     /// A name of the manifest is none of RocketMQ.
     #[error(transparent)]
     Name(#[from] NameError),
@@ -120,15 +125,7 @@ impl<'a> Hands<'a> {
                 let id = format!("n{ordinal}");
                 Ok(self.controllers().remove(&id, MEMBERS_WITHIN).await?)
             }
-            Step::ShrinkControllers { replicas } => {
-                let mut cluster = parts.cluster.clone();
-                let controllers = cluster.spec.controller.get_or_insert_default();
-                controllers.replicas = *replicas;
-                let cluster = &cluster;
-                let smaller = Parts { cluster, ..parts };
-                smaller.apply(Component::Controllers, false).await?;
-                Ok(())
-            }
+            Step::ShrinkControllers { replicas } => self.shrink_controllers(*replicas).await,
             Step::SwitchOver { group, ordinal, .. } => self.switch_over(*group, *ordinal).await,
             Step::ForceMaster {
                 group,
@@ -147,12 +144,18 @@ impl<'a> Hands<'a> {
             Step::LabelPod { .. } => self.label(step).await,
             Step::RestartPod { pod, uid, .. } => self.delete(Kind::Pod, pod, uid).await,
             Step::GrowVolume { claim, bytes, .. } => self.grow(claim, *bytes).await,
-            Step::RecreateSet { group, uid } => {
-                let name = parts.build().names().group(*group);
-                self.delete_with(Kind::StatefulSet, &name, uid, PropagationPolicy::Orphan)
+            Step::RecreateSet { component, uid } => self.recreate_set(*component, uid).await,
+            Step::ReplaceVolume {
+                group,
+                ordinal,
+                claim,
+                pod,
+            } => {
+                self.replace_volume((*group, *ordinal), claim.as_ref(), pod.as_ref())
                     .await
             }
-            Step::ReplaceVolume { .. } => self.replace_volume(step).await,
+            Step::ReplaceServer { pod, .. } => self.replace_server(pod).await,
+            Step::SetTemporary { group, phase } => self.set_temporary(*group, *phase).await,
             Step::MarkDrained { group } => self.mark_drained(*group).await,
             Step::StopGroup { group, uid } => {
                 let name = parts.build().names().group(*group);
@@ -163,46 +166,33 @@ impl<'a> Hands<'a> {
                 broker_name,
                 from,
             } => self.unregister(*group, broker_name, from).await,
-            Step::DeleteVolume { claim, uid, .. } | Step::DeleteOwnVolume { claim, uid } => {
+            Step::DeleteVolume { group, claim, uid } => {
+                self.delete_volume(*group, claim, uid).await
+            }
+            Step::DeleteOwnVolume { claim, uid } => {
                 self.delete(Kind::PersistentVolumeClaim, claim, uid).await
             }
             Step::RemoveGroup { group } => self.remove(*group).await,
         }
     }
 
-    async fn replace_volume(&self, step: &Step) -> Result<(), StepError> {
-        let Step::ReplaceVolume {
-            group,
-            ordinal,
-            claim,
-            pod,
-        } = step
-        else {
-            return Ok(());
+    async fn shrink_controllers(&self, replicas: i32) -> Result<(), StepError> {
+        let cluster = &mut self.parts.cluster.clone();
+        cluster.spec.controller.get_or_insert_default().replicas = replicas;
+        let smaller = Parts {
+            cluster,
+            ..self.parts
         };
-        if let Some((name, uid)) = claim {
-            self.delete(Kind::PersistentVolumeClaim, name, uid).await?;
-        }
-        let Some((name, uid)) = pod else {
-            return Ok(());
-        };
-        let seen = self.observed.groups.get(group);
-        if !seen.is_some_and(|seen| seen.is_abandoned(*ordinal)) {
-            return self.delete(Kind::Pod, name, uid).await;
-        }
-        let writer = &self.context().writer;
-        let namespace = self.parts.namespace();
-        writer.force_delete_pod(namespace, name, uid).await?;
-        self.context().metrics.wrote("Pod");
+        smaller.apply(Component::Controllers, false).await?;
         Ok(())
     }
 
-    async fn delete(&self, kind: Kind, name: &str, uid: &str) -> Result<(), StepError> {
+    pub(super) async fn delete(&self, kind: Kind, name: &str, uid: &str) -> Result<(), StepError> {
         self.delete_with(kind, name, uid, PropagationPolicy::Background)
             .await
     }
 
-    async fn delete_with(
+    pub(super) async fn delete_with(
         &self,
         kind: Kind,
         name: &str,

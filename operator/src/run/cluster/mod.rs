@@ -26,6 +26,7 @@ mod scratch_volumes;
 pub(super) mod stand_in;
 mod state_format;
 pub(super) mod told;
+mod volumes;
 
 use crate::apply::Class;
 use crate::build::{Build, KeyClass, Names};
@@ -170,6 +171,7 @@ fn told_of((step, error): &(Step, StepError)) -> Option<Wait> {
         | StepError::Controllers(_)
         | StepError::Switchover(_)
         | StepError::Users(_)
+        | StepError::Retain(..)
         | StepError::Name(_) => false,
     };
     (!passes).then(|| Wait {

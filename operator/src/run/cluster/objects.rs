@@ -9,10 +9,10 @@ use crate::apply::Applied;
 use crate::build::config::LEARNER;
 use crate::build::{Build, GroupFacts, Kind, Object};
 use crate::ha_keys;
-use crate::observe::ObjectsState;
+use crate::observe::{ObjectsState, Temporary, TemporaryPhase};
 use crate::owners::OwnersFile;
 use crate::plan::{Component, candidates_now, members_now};
-use crate::run::observe::{claim_size, ordinal_of, pod_address};
+use crate::run::observe::{claim_template, ordinal_of, pod_address};
 use crate::run::resources::owners;
 use crate::run::runtime::context::{Context, ReconcileError};
 use crate::run::runtime::scope::Found;
@@ -21,6 +21,7 @@ use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::PropagationPolicy;
 use kube::{Resource as _, ResourceExt as _};
+use rmq_operator_api::keys::ANNOTATION_TEMPORARY;
 use rmq_operator_api::{AdvertisedFrom, BrokerGroup, RocketMQCluster};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -124,12 +125,8 @@ impl<'a> Parts<'a> {
                 objects.retain(|object| self.is_served(object.kind));
                 return whole(objects, owner);
             }
-            Component::NameServers => {
-                return whole(build.name_server_objects(&owner), owner);
-            }
-            Component::Controllers => {
-                return whole(build.controller_objects(&owner), owner);
-            }
+            Component::NameServers => return whole(build.name_server_objects(&owner), owner),
+            Component::Controllers => return whole(build.controller_objects(&owner), owner),
             Component::Proxies => {
                 return whole(build.proxy_objects(&owner), owner);
             }
@@ -167,6 +164,23 @@ impl<'a> Parts<'a> {
             owner: Some(owner),
             kept,
         }
+    }
+
+    /// The name of the StatefulSet of a group, the controllers or the NameServers.
+    pub(crate) fn set_name(self, component: Component) -> String {
+        let names = self.build().names();
+        match component {
+            Component::Group(index) => names.group(index),
+            Component::Controllers => names.controller(),
+            _ => names.name_server(),
+        }
+    }
+
+    /// The extra member of a group that moves.
+    pub(crate) fn temporary(self, index: i32) -> Option<Temporary> {
+        let (group, ordinal) = (self.group(index)?, self.build().members());
+        let phase = serde_json::from_str(group.annotations().get(ANNOTATION_TEMPORARY)?).ok()?;
+        Some(Temporary { ordinal, phase })
     }
 
     /// The objects of the console, with the owners that are known now.
@@ -211,7 +225,9 @@ impl<'a> Parts<'a> {
         let ruled = status.filter(|status| status.epoch > 0);
         let set = self.stateful_set(&build.names().group(index));
         let running = set.and_then(|set| set.spec.as_ref()?.replicas);
-        let (wanted, running) = (build.members(), running.unwrap_or_default());
+        let phase = self.temporary(index).map(|it| it.phase);
+        let extra = i32::from(phase == Some(TemporaryPhase::Needed));
+        let (wanted, running) = (build.members() + extra, running.unwrap_or_default());
         let master = ruled.and_then(|status| match status.newest_master() {
             // Also while nobody is master: no member goes for that.
             Some(pod) => ordinal_of(pod),
@@ -235,14 +251,18 @@ impl<'a> Parts<'a> {
             return None;
         }
         let status = self.group(index)?.status.unwrap_or_default();
+        let extra = self.temporary(index).map(|it| it.ordinal);
         let master = status
             .current_master
-            .and_then(|master| ordinal_of(&master.pod));
+            .and_then(|master| ordinal_of(&master.pod))
+            .filter(|at| extra != Some(*at));
         let is_replica = |ordinal: &i32| {
             let pod = self.build().names().broker_pod(index, *ordinal);
             addresses::file(self, index, &pod).is_some_and(|keys| !keys.contains_key(LEARNER))
         };
-        let told = (0..members).rfind(is_replica).map_or(0, |last| last + 1);
+        let told = (0..extra.unwrap_or(members))
+            .rfind(is_replica)
+            .map_or(0, |last| last + 1);
         Some(candidates_now(ha_keys::candidates(spec), told, master))
     }
 
@@ -251,14 +271,16 @@ impl<'a> Parts<'a> {
         let build = self.build();
         let members = self.members(index);
         let set = self.stateful_set(&build.names().group(index));
-        let wanted = self.cluster.spec.brokers.storage_size(index).bytes();
-        let size = set.and_then(|set| claim_size(&set));
+
         let status = self.cluster.status.as_ref();
         let controllers = status.and_then(|status| status.controllers.as_ref());
+        let told = self.group(index).and_then(|group| group.status);
         let mut facts = GroupFacts {
             controllers_leaderless: controllers.is_some_and(|all| all.leader.is_none()),
-            claim_size: size.filter(|size| size.bytes() != wanted),
+            claim: set.and_then(|set| claim_template(&set)),
+            temporary: self.temporary(index).map(|it| it.ordinal),
             members: Some(members),
+            in_sync: told.map_or(0, |it| it.in_sync.len() as i32),
             candidates: self.candidates(index, members),
             ..GroupFacts::default()
         };

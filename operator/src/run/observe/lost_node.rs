@@ -62,15 +62,22 @@ pub(super) async fn node_of_volume(
     let name = format!("data-{}", pod.name);
     let claim = claims.iter().find(|claim| claim.name_any() == name)?;
     let volume = claim.spec.as_ref()?.volume_name.as_ref()?;
+    only_node_of(&volume_terms(context, volume).await?, claim)
+}
+
+/// The node affinity of a PersistentVolume, which is empty if it works anywhere. None if it cannot be read.
+pub(super) async fn volume_terms(context: &Context, volume: &str) -> Option<Vec<NodeSelectorTerm>> {
     let api: Api<PersistentVolume> = Api::all(context.client.clone());
     let read = tokio::time::timeout(DEADLINE, api.get(volume)).await.ok()?;
     let read = read.inspect_err(|error| tracing::warn!(volume, %error, "cannot read a volume"));
-    let terms = read
-        .ok()?
-        .spec?
-        .node_affinity?
-        .required?
-        .node_selector_terms;
+    let required = read.ok()?.spec?.node_affinity.and_then(|it| it.required);
+    Some(required.unwrap_or_default().node_selector_terms)
+}
+
+pub(super) fn only_node_of(
+    terms: &[NodeSelectorTerm],
+    claim: &PersistentVolumeClaim,
+) -> Option<String> {
     let selected = claim.annotations().get(SELECTED_NODE);
     // Any one of the terms admits a node.
     let mut nodes = terms.iter().map(|term| only_node(term, selected));

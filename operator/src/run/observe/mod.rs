@@ -14,6 +14,7 @@ mod placement;
 pub(super) mod readers;
 mod refused;
 mod replicas;
+mod stranded;
 
 use crate::build::HTTP_PORT_NAME;
 use crate::build::labels::Component as BuildComponent;
@@ -37,7 +38,7 @@ use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::{ANNOTATION_CORDON, FINALIZER_CLUSTER, LABEL_COMPONENT, LABEL_GROUP};
-use rmq_operator_api::{AdvertisedFrom, BrokerGroup, ByteQuantity};
+use rmq_operator_api::{AdvertisedFrom, BrokerGroup, ByteQuantity, ControllerStorageSpec};
 use rmq_types::{BrokerName, Clock as _, SystemClock, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,7 +53,7 @@ const ASK_EVENTS_AFTER_MILLIS: i64 = 20_000;
 const EVENTS_MAX: u32 = 200;
 
 /// Objects of one cluster that are looked at more than once.
-struct Sight {
+pub(super) struct Sight {
     now: Timestamp,
     pods: Vec<Arc<Pod>>,
     sets: Vec<Arc<StatefulSet>>,
@@ -68,17 +69,22 @@ pub(crate) async fn look(parts: Parts<'_>) -> Observed {
     observed
 }
 
+impl Sight {
+    pub(super) fn of(parts: Parts<'_>) -> Self {
+        let (namespace, name) = (parts.namespace(), parts.cluster.name_any());
+        let stores = &parts.context.stores;
+        Self {
+            now: SystemClock.now(),
+            pods: stores.pods.of_cluster(namespace, &name),
+            sets: stores.stateful_sets.of_cluster(namespace, &name),
+            claims: stores.claims.of_cluster(namespace, &name),
+            made: parts.made(),
+        }
+    }
+}
+
 async fn seen(parts: Parts<'_>) -> Observed {
-    let (context, cluster) = (parts.context, parts.cluster);
-    let (namespace, name) = (parts.namespace(), cluster.name_any());
-    let stores = &context.stores;
-    let sight = Sight {
-        now: SystemClock.now(),
-        pods: stores.pods.of_cluster(namespace, &name),
-        sets: stores.stateful_sets.of_cluster(namespace, &name),
-        claims: stores.claims.of_cluster(namespace, &name),
-        made: parts.made(),
-    };
+    let (context, cluster, sight) = (parts.context, parts.cluster, Sight::of(parts));
     let mut groups = BTreeMap::new();
     for index in indexes(parts, &sight) {
         groups.insert(index, group(parts, &sight, index).await);
@@ -220,7 +226,7 @@ fn indexes(parts: Parts<'_>, sight: &Sight) -> BTreeSet<i32> {
     found
 }
 
-async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
+pub(super) async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
     let names = parts.build().names();
     let object = parts.group(index);
     let status = object.as_ref().and_then(|group| group.status.clone());
@@ -247,6 +253,7 @@ async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
         last_home_of: topic::homeless(parts.context, parts.cluster, index),
         has_objects: object.is_some() || set.is_some(),
         set,
+        temporary: parts.temporary(index),
         members_next: (!drained).then(|| parts.members(index)),
         pods: pods(parts, sight, (BuildComponent::Broker, Some(index))).await,
         volumes,
@@ -282,14 +289,13 @@ fn set(sight: &Sight, name: &str) -> Option<SetSeen> {
         update_revision: status
             .filter(|_| current)
             .and_then(|status| status.update_revision.clone()),
-        volume_bytes: claim_size(set).map_or(0, |size| size.bytes()),
+        storage: claim_template(set).map(Into::into).unwrap_or_default(),
         deleting: set.metadata.deletion_timestamp.is_some(),
         refused: None,
     })
 }
 
-/// The size in the claim template of a set.
-pub(super) fn claim_size(set: &StatefulSet) -> Option<ByteQuantity> {
+pub(super) fn claim_template(set: &StatefulSet) -> Option<ControllerStorageSpec> {
     let claim = set
         .spec
         .as_ref()?
@@ -297,7 +303,10 @@ pub(super) fn claim_size(set: &StatefulSet) -> Option<ByteQuantity> {
         .as_ref()?
         .first()?;
     let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
-    ByteQuantity::parse(&requests.get("storage")?.0).ok()
+    Some(ControllerStorageSpec {
+        class: claim.spec.as_ref()?.storage_class_name.clone(),
+        size: ByteQuantity::parse(&requests.get("storage")?.0).ok()?,
+    })
 }
 
 async fn pods(
@@ -336,6 +345,7 @@ async fn pods(
         if let Some(node) = lost_node::of(&found, nodes, volume_node.as_ref()) {
             found.lose_node(node);
         }
+        found.stranded = Box::pin(stranded::judge(parts, pod, group)).await == Some(true);
         found.zone = placement::zone(parts, pod);
         found.listener_addresses = placement::listener_addresses(parts, pod);
         seen.push(found);

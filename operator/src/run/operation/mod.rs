@@ -203,6 +203,8 @@ async fn withdraw(operation: &Operation, context: &Context) -> Result<(), Reconc
         | OperationType::AbortCutOver
         | OperationType::Promote => return Ok(()),
         OperationType::Restart => return restart::withdraw(operation, context).await,
+        // A copy can take far longer than the default timeout.
+        OperationType::ReplaceReplica if replace::is_copying(operation, context) => return Ok(()),
         OperationType::ReplaceReplica => ANNOTATION_REPLACE,
         OperationType::Switchover | OperationType::ForceElect | OperationType::Rebalance => {
             mastership::word(spec.kind)

@@ -12,7 +12,9 @@ use crate::run::observe::lost_node;
 use crate::run::runtime::context::{Context, ReconcileError};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
-use rmq_operator_api::keys::{ANNOTATION_REPLACE, LABEL_CLUSTER, REPLACE_DISK, REPLACE_ONLY_COPY};
+use rmq_operator_api::keys::{
+    ANNOTATION_REPLACE, ANNOTATION_TEMPORARY, LABEL_CLUSTER, REPLACE_DISK, REPLACE_ONLY_COPY,
+};
 use rmq_operator_api::{BrokerGroup, ConditionReason, Operation};
 use rmq_types::{Clock as _, SystemClock};
 use serde_json::json;
@@ -73,6 +75,13 @@ pub(super) async fn work(
     Ok(Standing::Replacing { disk: meant, text })
 }
 
+pub(super) fn is_copying(operation: &Operation, context: &Context) -> bool {
+    let pod = operation.spec.pod.as_deref().unwrap_or_default();
+    let group = group_of(context, &operation.namespace().unwrap_or_default(), pod);
+    !operation.spec.acknowledge_data_loss
+        && group.is_some_and(|it| it.annotations().contains_key(ANNOTATION_TEMPORARY))
+}
+
 fn is_on_lost_node(context: &Context, pod: &Pod) -> bool {
     let seen = PodSeen::of(pod, &[], SystemClock.now());
     lost_node::of(&seen, context.stores.nodes.as_ref(), None).is_some()
@@ -117,7 +126,9 @@ fn obstacle(operation: &Operation, pod: &str, group: Option<&BrokerGroup>) -> Op
         ));
     }
     let mut members = group.status.iter().flat_map(|status| &status.members);
-    let spared = members.any(|member| member.pod != pod && member.in_sync);
+    // With controllers, a temporary member takes over from the only one.
+    let moves = group.spec.members == 1 && group.status.as_ref().is_some_and(|it| it.epoch > 0);
+    let spared = members.any(|member| (moves || member.pod != pod) && member.in_sync);
     (!spared && !spec.acknowledge_data_loss).then(|| {
         format!(
             "no other member of {} has all messages, so pod {pod} may hold the only copy of \

@@ -12,7 +12,7 @@ use kube::runtime::reflector::ObjectRef;
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client, ResourceExt as _};
 use rmq_operator_api::RocketMQCluster;
-use rmq_operator_api::keys::{LABEL_CLUSTER, LABEL_ZONE};
+use rmq_operator_api::keys::LABEL_CLUSTER;
 use rmq_types::Timestamp;
 use std::collections::BTreeSet;
 use tokio::task::JoinSet;
@@ -76,8 +76,7 @@ fn strip(node: &mut Node) {
     });
     node.metadata.managed_fields = None;
     node.metadata.annotations = None;
-    node.labels_mut()
-        .retain(|key, _| key == LABEL_ZONE || key == LABEL_HOSTNAME);
+
     let spec = node.spec.take().unwrap_or_default();
     node.spec = Some(NodeSpec {
         taints: spec.taints,

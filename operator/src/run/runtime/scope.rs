@@ -387,6 +387,9 @@ impl Stores {
             selector: selector.to_owned(),
         };
         let (ours, made) = (ask(""), ask(MANAGED_SELECTOR));
+        let nodes = Api::<Node>::all(client.clone())
+            .list(&ListParams::default())
+            .await;
         Ok(Self {
             clusters: ours.list().await?,
             groups: ours.list().await?,
@@ -410,7 +413,7 @@ impl Stores {
             pods: ask(POD_SELECTOR).list().await?,
             claims: ask(LABEL_CLUSTER).list().await?,
             monitors: Monitors::default(),
-            nodes: None,
+            nodes: nodes.ok().map(|all| Store::fixed(all.items, |_| None)),
         })
     }
 

@@ -4,6 +4,7 @@
 //! may not reach them. What is named is what would be written; the operator still waits where it must.
 
 mod changes;
+mod moves;
 
 use super::catalog;
 use super::objects::Parts;
@@ -21,7 +22,8 @@ use crate::run::security::final_stage;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Client, Resource as _, ResourceExt as _};
 use rmq_operator_api::keys::{
-    ANNOTATION_ALLOW_RETENTION, ANNOTATION_GIVE_UP_ARCHIVE, ANNOTATION_RESTART, LABEL_GROUP,
+    ANNOTATION_ALLOW_RETENTION, ANNOTATION_GIVE_UP_ARCHIVE, ANNOTATION_MOVE_IN_PLACE,
+    ANNOTATION_RESTART, LABEL_GROUP,
 };
 use rmq_operator_api::{
     BrokerGroupStatus, MemberRole, Problem, RocketMQCluster, Topic, validate_change,
@@ -64,6 +66,8 @@ pub struct Preview {
     pub live: BTreeMap<String, Vec<String>>,
     /// Pods that would be restarted, in their order.
     pub restarts: Vec<String>,
+    /// Groups and pods that would move to new volumes: how, or why that is refused.
+    pub moves: Vec<(String, Result<String, String>)>,
     /// Groups that would be emptied and removed.
     pub removed: Vec<String>,
     /// What a scaling means for the order of messages, a line for each topic.
@@ -101,6 +105,7 @@ pub async fn preview(
         cluster.status.clone_from(&old.status);
         // An apply leaves what `kubectl annotate` has set: confirmations, and the last restart.
         for key in [
+            ANNOTATION_MOVE_IN_PLACE,
             ANNOTATION_RESTART,
             ANNOTATION_ALLOW_RETENTION,
             ANNOTATION_GIVE_UP_ARCHIVE,
@@ -141,7 +146,9 @@ pub async fn preview(
         Some(old) => Some(settled(resolved(&old, &context).await.0, &context)),
         None => None,
     };
-    Ok(look(parts, old.as_ref()))
+    let mut preview = look(parts, old.as_ref());
+    Box::pin(moves::add(parts, &mut preview)).await;
+    Ok(preview)
 }
 
 /// Takes from what the operator wrote what only it knows.
@@ -308,8 +315,8 @@ fn objects(parts: Parts<'_>) -> Vec<Object> {
             members: Some(parts.members(index)),
             ..GroupFacts::default()
         });
-        // The set as it is in the end, made anew for larger disks.
-        facts.claim_size = None;
+        // The set as it is in the end, made anew for other volumes.
+        facts.claim = None;
         objects.extend(build.group_workload(index, &owner, &facts));
     }
     objects.extend(build.proxy_objects(&owner));

@@ -1,0 +1,269 @@
+//! Moves to another class, a smaller size and another node, under the official Java client.
+//!
+//! **Invariant:** a volume counts as a whole copy from when its member is first in sync until its claim is gone.
+
+use super::super::cluster::KubeCluster;
+use super::super::container::Container;
+use super::super::minio::Minio;
+use super::super::rocketmq::{CHANGE, RocketMq, is, message};
+use super::super::{Found, operator};
+use super::history;
+use super::replicas::{Group, SINGLE, light};
+use super::under_load::{observe, opened};
+use crate::poll::until_every;
+use anyhow::{Context as _, ensure};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+pub(super) const SECOND_CLASS: &str = "second";
+const MINUTE: Duration = Duration::from_mins(1);
+
+pub(super) fn add_class(kube: &KubeCluster) -> anyhow::Result<()> {
+    kube.own()?;
+    let class = json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": SECOND_CLASS},
+        "provisioner": "node-agent.test/local", "volumeBindingMode": "WaitForFirstConsumer",
+    });
+    // Another test may create it at the same moment.
+    kube.apply(&class.to_string())
+        .or_else(|_| kube.apply(&class.to_string()))
+}
+
+/// A pair with retained history, after two edits that are refused.
+pub(super) fn class(kube: &KubeCluster) -> Found {
+    const PORT: u16 = 31611;
+    add_class(kube)?;
+    let (minio, cluster) = (Minio::start(kube)?, RocketMq::prepare(kube, "class")?);
+    let spec = history::spec(&minio.offer_to(cluster.namespace())?, 1, PORT);
+    let spec = spec.replacen('{', "{controller: {replicas: 1}, ", 1);
+    let group = Group::up_in(cluster, "class", (&spec, "2/2"))?;
+    let cluster = &group.cluster;
+    let sent = history::fill(cluster)?;
+    refused(
+        cluster,
+        &json!({"storage": {"class": "absent"}}),
+        "StorageClass absent",
+    )?;
+    ensure_planned(cluster, ("size", "2Mi"), "its log does not fit")?;
+    for pod in ["class-broker-0-0", "class-broker-0-1"] {
+        history::expire(&Container::of(kube, cluster.namespace(), pod)?)?;
+    }
+    ensure_planned(cluster, ("class", SECOND_CLASS), "copies: 3, each of ")?;
+    let old = claims(cluster, "broker")?;
+    let found = unnoticed(&group, &json!({"storage": {"class": SECOND_CLASS}}))?;
+    ensure_all(cluster, "broker", "/spec/storageClassName", SECOND_CLASS)?;
+    for claim in &old {
+        let name = claim["spec"]["volumeName"].as_str().context("no volume")?;
+        let policy = kube.kubectl(&[
+            "get",
+            "pv",
+            name,
+            "-o=jsonpath={.spec.persistentVolumeReclaimPolicy}",
+        ])?;
+        ensure!(policy.trim() == "Retain", "{name} has the policy {policy}");
+        kube.kubectl(&[
+            "patch",
+            "pv",
+            name,
+            "-p",
+            r#"{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}"#,
+        ])?;
+    }
+    history::read_from_bucket(&group, PORT, &sent)?;
+    Ok(found)
+}
+
+/// A broker without replicas finds no node, and then another one with half the volume.
+pub(super) fn node(kube: &KubeCluster) -> Found {
+    kube.own()?;
+    let spec = light()
+        .replace("replicasPerGroup: 1", "replicasPerGroup: 0")
+        .replace(", terminationGracePeriod: 10s", "");
+    let group = Group::up_as(kube, "pool", (&opened(&spec, 31621), SINGLE))?;
+    let cluster = &group.cluster;
+    refused(
+        cluster,
+        &json!({"podTemplate": {"nodeSelector": {"pool": "absent"}}}),
+        "member 1 cannot run",
+    )?;
+    let node = || anyhow::Ok(group.until_in_sync(SINGLE)?["members"][0]["node"].take());
+    let old = node()?;
+    let rule = json!({"key": "kubernetes.io/hostname", "operator": "NotIn", "values": [old]});
+    let nodes = json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchExpressions": [rule]}]}});
+    let edit = json!({"podTemplate": {"affinity": {"nodeAffinity": nodes}}, "storage": {"retainPolicy": "Delete"}});
+    let placed = unnoticed(&group, &edit)?;
+    ensure!(node()? != old, "the broker is still on {old}");
+    let halved = unnoticed(&group, &json!({"storage": {"size": "512Mi"}}))?;
+    ensure_all(cluster, "broker", "/status/capacity/storage", "512Mi")?;
+    Ok(format!("{placed} {halved}"))
+}
+
+/// During each of the three copies, the operator, the new member and the master are killed.
+pub(super) fn kills(kube: &KubeCluster) -> Found {
+    kube.own()?;
+    let group = Group::up_as(kube, "kills", (&opened(&light(), 31631), "2/2"))?;
+    let (cluster, namespace) = (&group.cluster, group.cluster.namespace());
+    // At the lowest rate, this much takes 20 s to copy.
+    cluster.admin(&[
+        "send",
+        &cluster.new_topic()?,
+        &"x".repeat(100_000),
+        "--count",
+        "100",
+    ])?;
+    let edit = json!({"storage": {"size": "512Mi", "retainPolicy": "Delete"}, "config": {"haCopyBytesPerSecond": "1"}});
+    let mut hit = BTreeSet::new();
+    let kill = |status: &Value| {
+        let reason = status["transition"]["reason"].as_str().unwrap_or_default();
+        let copying = reason
+            .split_once(" has copied ")
+            .and_then(|it| it.0.rsplit(' ').next());
+        if let Some(pod) = copying.filter(|pod| hit.insert((*pod).to_owned())) {
+            Container::of(kube, namespace, pod)?.kill()?;
+            Container::of(kube, namespace, &group.master()?)?.kill()?;
+            let leader = operator::leader(kube)?;
+            kube.kubectl(&[
+                "-n",
+                operator::NAMESPACE,
+                "delete",
+                "pod",
+                &leader,
+                "--force",
+            ])?;
+        }
+        Ok(())
+    };
+    let (_, said) = observe(&group, || watch(&group, &edit, kill))?;
+    ensure!(hit.len() == 3, "progress was reported only for {hit:?}");
+    ensure_all(cluster, "broker", "/status/capacity/storage", "512Mi")?;
+    Ok(format!("({said})"))
+}
+
+fn claims(cluster: &RocketMq<'_>, component: &str) -> anyhow::Result<Vec<Value>> {
+    cluster.kube.list(
+        cluster.namespace(),
+        "pvc",
+        &format!("app.kubernetes.io/component={component}"),
+    )
+}
+
+/// The UIDs of the brokers' claims, by their names in JSON.
+fn uids(cluster: &RocketMq<'_>) -> anyhow::Result<BTreeMap<String, Value>> {
+    let all = claims(cluster, "broker")?.into_iter();
+    Ok(all
+        .map(|mut it| {
+            (
+                it["metadata"]["name"].to_string(),
+                it["metadata"]["uid"].take(),
+            )
+        })
+        .collect())
+}
+
+pub(super) fn ensure_all(
+    cluster: &RocketMq<'_>,
+    component: &str,
+    pointer: &str,
+    value: &str,
+) -> anyhow::Result<()> {
+    let all = claims(cluster, component)?;
+    let found: BTreeSet<_> = all.iter().map(|it| it.pointer(pointer)?.as_str()).collect();
+    ensure!(
+        found == BTreeSet::from([Some(value)]),
+        "{pointer} of the {component} claims is {found:?}"
+    );
+    Ok(())
+}
+
+fn ensure_planned(
+    cluster: &RocketMq<'_>,
+    (field, value): (&str, &str),
+    words: &str,
+) -> anyhow::Result<()> {
+    let mut spec = cluster.object()?["spec"].take();
+    spec["brokers"]["storage"][field] = value.into();
+    let manifest = json!({"apiVersion": "rocketmq.rs/v1alpha1", "kind": "RocketMQCluster", "metadata": {"name": cluster.name()}, "spec": spec});
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, manifest.to_string())?;
+    let plan = cluster.kube.plugin(
+        cluster.namespace(),
+        &["plan", "-f", &file.path().display().to_string()],
+    )?;
+    ensure!(plan.contains(words), "{plan}");
+    Ok(())
+}
+
+/// The status names the obstacle within a minute, and a revert leaves the same pods and volumes.
+fn refused(cluster: &RocketMq<'_>, edit: &Value, words: &str) -> anyhow::Result<()> {
+    let (spec, before) = (
+        cluster.object()?["spec"].take(),
+        (cluster.pods()?, uids(cluster)?),
+    );
+    cluster.patch(&json!({"spec": {"brokers": edit}}).to_string())?;
+    cluster.until(MINUTE, words, |it| {
+        is(it, "Available") && message(it, "StorageReady").contains(words)
+    })?;
+    cluster.replace_spec(&spec)?;
+    cluster.until(CHANGE, "the revert is complete", |it| is(it, "Stable"))?;
+    let after = (cluster.pods()?, uids(cluster)?);
+    ensure!(after == before, "{before:?} became {after:?}");
+    Ok(())
+}
+
+fn unnoticed(group: &Group<'_>, edit: &Value) -> Found {
+    let (_, said) = observe(group, || watch(group, edit, |_| Ok(())))?;
+    ensure!(said.failed == 0, "{said}");
+    Ok(format!("({said})"))
+}
+
+/// Edits `spec.brokers`, and counts the whole copies until the move has ended.
+fn watch(
+    group: &Group<'_>,
+    edit: &Value,
+    mut meanwhile: impl FnMut(&Value) -> anyhow::Result<()>,
+) -> Found {
+    let cluster = &group.cluster;
+    let (old, mut whole, mut last) = (uids(cluster)?, BTreeMap::new(), Value::Null);
+    cluster.patch(&json!({"spec": {"brokers": edit}}).to_string())?;
+    until_every(
+        Duration::from_millis(500),
+        3 * CHANGE,
+        "the end of the move",
+        || {
+            let now = uids(cluster)?;
+            let status = group.until(CHANGE, "it has a status", Value::is_object)?;
+            let exists = |uid: &Value| now.values().any(|it| it == uid);
+            let mut is_current = true;
+            for member in status["members"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter(|it| it["inSync"] == true)
+            {
+                let uid = now
+                    .get(&member["pvc"].to_string())
+                    .cloned()
+                    .unwrap_or_default();
+                is_current &= exists(whole.entry(member["brokerId"].to_string()).or_insert(uid));
+            }
+            let copies = whole.values().filter(|uid| exists(uid)).count();
+            ensure!(
+                copies >= old.len() || !is_current,
+                "{copies} whole copies: {status}"
+            );
+            if status["transition"]["reason"] != last {
+                last = status["transition"]["reason"].clone();
+                cluster
+                    .kube
+                    .progress
+                    .say(&format!("{}: {last}", cluster.name()));
+            }
+            meanwhile(&status)?;
+            Ok(now.len() == old.len()
+                && !old.values().any(exists)
+                && is(&cluster.object()?, "Stable"))
+        },
+    )?;
+    Ok(String::new())
+}

@@ -1,0 +1,104 @@
+//! What is known of a move to other volumes.
+//!
+//! **Invariant:** only an edit makes a volume outdated. One that was expanded by hand, or kept from an earlier
+//! cluster, is compared by the claim template that it served, and so stays where it is.
+
+use super::{GroupSeen, PodSeen, SetSeen, VolumePhase, VolumeSeen};
+use serde::{Deserialize, Serialize};
+
+/// What a claim template asks for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Storage {
+    /// The StorageClass; none for the default one.
+    pub class: Option<String>,
+    /// The size; 0 without a volume.
+    pub bytes: u64,
+}
+
+/// The extra member of a group that moves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Temporary {
+    /// The ordinal after those of the manifest.
+    pub ordinal: i32,
+    /// Whether it is still wanted.
+    pub phase: TemporaryPhase,
+}
+
+/// Whether a temporary member is still wanted, as an annotation of the `BrokerGroup` records it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TemporaryPhase {
+    /// The StatefulSet includes it.
+    Needed,
+    /// Its pod goes, and then its volume.
+    Leaving,
+    /// It leaves because it cannot run, and a requested replacement goes on without it.
+    NoRoom,
+}
+
+impl VolumeSeen {
+    /// The class of its first claim template, with the largest size of any since.
+    #[must_use]
+    pub fn origin(&self, set: &SetSeen) -> Storage {
+        let mut origin = self.made_for.as_ref().unwrap_or(&set.storage).clone();
+        origin.bytes = origin.bytes.max(set.storage.bytes);
+        origin
+    }
+
+    /// Whether only a new volume can be what is `wanted`.
+    #[must_use]
+    pub fn is_outdated(&self, set: Option<&SetSeen>, wanted: &Storage) -> bool {
+        let origin = set.map(|set| self.origin(set));
+        origin.or(self.made_for.clone()).is_some_and(|origin| {
+            (origin.class != wanted.class && self.class != wanted.class)
+                || origin.bytes.min(self.requested) > wanted.bytes
+        })
+    }
+}
+
+impl GroupSeen {
+    /// The ordinal of the temporary member, while it is needed.
+    #[must_use]
+    pub fn extra(&self) -> Option<i32> {
+        let Temporary { ordinal, phase } = self.temporary?;
+        (phase == TemporaryPhase::Needed).then_some(ordinal)
+    }
+
+    /// Whether member `ordinal` has a volume in that phase.
+    #[must_use]
+    pub fn volume_is(&self, ordinal: i32, phase: VolumePhase) -> bool {
+        self.volumes.get(&ordinal).map(|it| it.phase) == Some(phase)
+    }
+
+    /// Whether the manifest asks for a class, a size or a place that the member's volume cannot have.
+    #[must_use]
+    pub fn is_misplaced(&self, pod: &PodSeen, wanted: &Storage) -> bool {
+        let volume = self.volumes.get(&pod.ordinal);
+        pod.stranded || volume.is_some_and(|it| it.is_outdated(self.set.as_ref(), wanted))
+    }
+
+    /// Whether somebody asked to replace a member that does not wait for a temporary one: it is no sound copy, or
+    /// there can be no other.
+    #[must_use]
+    pub fn is_replaced_at_once(&self, pod: &PodSeen) -> bool {
+        let at = pod.ordinal;
+        let has_no_other = self.temporary.is_some_and(|it| {
+            it.ordinal == at
+                || (it.phase == TemporaryPhase::NoRoom && self.pod(it.ordinal).is_none())
+        });
+        // An election during the copy must not end the wait.
+        let is_sound = (self.in_sync(at) || self.temporary.is_some())
+            && pod.stuck.is_none()
+            && self.volume_is(at, VolumePhase::Bound)
+            && !self.disk_goes(at)
+            && !self.stays_out(at);
+        let can_copy = self.sync.is_some() && !self.follows() && !has_no_other;
+        pod.replace_asked && (pod.loss_accepted || !is_sound || !can_copy)
+    }
+
+    /// The length of the longest log that a member reports.
+    #[must_use]
+    pub fn log_bytes(&self) -> i64 {
+        let lengths = self.known_brokers().map(|(_, it)| it.store.bytes());
+        lengths.max().unwrap_or(0)
+    }
+}

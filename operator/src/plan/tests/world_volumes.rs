@@ -1,0 +1,63 @@
+//! The world's part in the steps that change claims and their templates.
+
+use super::*;
+
+impl World {
+    pub(super) fn apply_to_claims(&mut self, step: &Step) {
+        let seen = &mut self.observed;
+        let (prefix, set, pods, volumes): (_, _, _, Vec<_>) = match step.component() {
+            Component::Group(index) => {
+                let it = seen.groups.get_mut(&index).unwrap();
+                (
+                    "data-",
+                    &mut it.set,
+                    &mut it.pods,
+                    it.volumes.values_mut().collect(),
+                )
+            }
+            Component::Controllers => {
+                let it = &mut seen.controllers;
+                (
+                    "data-a-controller",
+                    &mut it.set,
+                    &mut it.pods,
+                    seen.cluster.volumes.iter_mut().collect(),
+                )
+            }
+            _ => {
+                let it = &mut seen.name_servers;
+                (
+                    "data-a-namesrv",
+                    &mut it.set,
+                    &mut it.pods,
+                    seen.cluster.volumes.iter_mut().collect(),
+                )
+            }
+        };
+        match step {
+            Step::GrowVolume { claim, bytes, .. } => {
+                let volume = volumes.into_iter().find(|it| it.name == *claim).unwrap();
+                assert!(volume.requested < *bytes, "a volume shrinks");
+                volume.requested = *bytes;
+            }
+            Step::RecreateSet { .. } => {
+                let set = set.take().unwrap();
+                for volume in volumes.into_iter().filter(|it| it.name.starts_with(prefix)) {
+                    volume.made_for = Some(volume.origin(&set));
+                }
+            }
+            Step::ReplaceServer {
+                pod: (name, uid), ..
+            } => {
+                pods.retain(|it| it.uid != *uid);
+                seen.cluster.volumes.retain(|it| !it.name.ends_with(name));
+            }
+            Step::SetTemporary { group, phase } => {
+                // The world puts in the ordinal when it settles.
+                let temporary = phase.map(|phase| crate::observe::Temporary { ordinal: 0, phase });
+                seen.groups.get_mut(group).unwrap().temporary = temporary;
+            }
+            _ => {}
+        }
+    }
+}

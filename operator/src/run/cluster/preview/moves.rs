@@ -1,0 +1,30 @@
+//! The pods that a manifest would move to new volumes.
+//!
+//! **Invariant:** the operator's own rules decide, with the lengths of the logs that the statuses report.
+
+use super::Preview;
+use crate::ha_keys;
+use crate::observe::SyncStateSeen;
+use crate::plan::moves;
+use crate::run::cluster::{desired, objects::Parts};
+use crate::run::observe;
+use crate::status::sized;
+
+pub(super) async fn add(parts: Parts<'_>, preview: &mut Preview) {
+    let (sight, desired) = (observe::Sight::of(parts), desired(parts));
+    for (index, wanted) in &desired.groups {
+        let seen = &mut observe::group(parts, &sight, *index).await;
+        seen.sync = (ha_keys::controllers(&parts.cluster.spec) > 0).then(SyncStateSeen::default);
+        let status = parts.group(*index).and_then(|it| it.status);
+        let members = status.unwrap_or_default().members.into_iter();
+        let bytes = members.filter_map(|it| Some(it.log?.bytes())).max();
+        let due = moves::due(seen, wanted).len();
+        if due > 0 {
+            let copies = due + usize::from(!wanted.moves_in_place);
+            let length = bytes.map_or_else(|| "a log of unknown length".to_owned(), sized);
+            let text = format!("to new volumes; copies: {copies}, each of {length}");
+            let outcome = moves::refusal(seen, wanted, bytes.unwrap_or(0)).map_or(Ok(text), Err);
+            preview.moves.push((seen.broker_name.clone(), outcome));
+        }
+    }
+}

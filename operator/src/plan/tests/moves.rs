@@ -1,5 +1,7 @@
 //! Moves of broker groups, with a fault or a revert at each pass. Every pass counts the whole copies.
 
+mod crossings;
+
 use super::*;
 use crate::observe::{Answer, BrokerSeen, GroupSeen, VolumePhase};
 

@@ -269,7 +269,7 @@ pub struct GroupSeen {
     pub opened: bool,
     /// Whether its status has never called it writable.
     pub being_made: bool,
-    /// Whether a disk of it is older than its `BrokerGroup`, or has none: somebody deleted the one before, or
+    /// Whether an undrained disk of it is older than its `BrokerGroup`, or has none: somebody deleted the one before, or
     /// an earlier cluster left the disk. What `opened` says begins later than that disk.
     pub older_disks: bool,
     /// `BrokerGroup.status.managedKeys`: live keys that the operator has set.

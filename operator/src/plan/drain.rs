@@ -4,9 +4,22 @@
 //! then adding the group to the manifest again takes the removal back. Time alone never removes. Where that
 //! status was lost, the group is made anew and drained again.
 
-use super::{Component, Draft, Step, Wait, WaitKind};
-use crate::observe::{Answer, GroupSeen};
+use super::{Component, Desired, Draft, Step, Wait, WaitKind};
+use crate::observe::{Answer, GroupSeen, Observed};
 use rmq_operator_api::ScaleInPolicy;
+
+/// Lets a removal end that has begun to delete volumes, although the manifest has the group again. The controllers
+/// must forget the group first, or they would wait for its members for ever.
+pub(crate) fn finish_removals(observed: &Observed, desired: &mut Desired) {
+    let deletes = desired.scale_in.delete_volumes;
+    desired.groups.retain(|index, wanted| {
+        !observed.groups.get(index).is_some_and(|seen| {
+            let left = seen.volumes.values().filter(|it| !it.deleting).count();
+            let is_stopped = seen.is_marked_drained() && seen.set.is_none() && seen.pods.is_empty();
+            deletes && is_stopped && left < wanted.members.max(0) as usize
+        })
+    });
+}
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
     let Some(seen) = draft.observed.groups.get(&index) else {

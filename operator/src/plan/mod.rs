@@ -35,6 +35,7 @@ pub use desired::{
     ControllersWanted, Desired, ExpandWanted, GroupWanted, NameServersWanted, ReadsWanted,
     ScaleInWanted, UpdateWanted,
 };
+pub(crate) use drain::finish_removals;
 pub(crate) use labels::role as member_role;
 pub use members::{candidates_now, members_now};
 pub(crate) use roll::unsafe_to_restart;

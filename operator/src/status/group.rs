@@ -368,11 +368,10 @@ fn drain(
     // A group that stays is never called drained: nothing of it may go.
     let marked = !stays
         && (seen.is_marked_drained()
-            || facts
-                .plan
-                .steps
-                .iter()
-                .any(|step| matches!(step, Step::MarkDrained { group } if *group == index)));
+            || facts.plan.steps.iter().any(|step| {
+                matches!(step, Step::MarkDrained { group } | Step::StopGroup { group, .. }
+                    | Step::DeleteVolume { group, .. } if *group == index)
+            }));
     let registered = facts.observed.name_servers.views.values().any(|view| {
         view.known()
             .is_some_and(|view| view.brokers.contains_key(&seen.broker_name))

@@ -295,6 +295,8 @@ impl<'a> Hands<'a> {
         if let Some(object) = self.parts.group(group) {
             let mut status = object.status.clone().unwrap_or_default();
             status.opened = true;
+            // Another removal must not go on from what an earlier one had found.
+            status.drain = None;
             self.context()
                 .write_status(&object, object.status.as_ref(), &status)
                 .await?;

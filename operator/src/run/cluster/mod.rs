@@ -103,6 +103,7 @@ impl Reconcile for RocketMQCluster {
         observed.security = security;
         observed.archive = Box::pin(observe::archive::look(parts, &observed)).await;
         observed.migration = Box::pin(observe::migration::look(parts, &observed)).await;
+        plan::finish_removals(&observed, &mut desired);
         backlog::steady(parts, &mut observed);
         Box::pin(state_format::update(parts, &observed, &mut desired)).await;
         let now = SystemClock.now();

@@ -12,8 +12,8 @@ use crate::run::runtime::context::ReconcileError;
 use crate::status::{self, About, Facts, Note};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Resource as _;
+use rmq_operator_api::keys::LABEL_ROLE;
 use rmq_operator_api::{BrokerGroup, BrokerGroupStatus};
-use std::collections::BTreeMap;
 
 /// Writes what a pass has seen.
 pub(in crate::run) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), ReconcileError> {
@@ -143,9 +143,10 @@ fn about(parts: Parts<'_>, about: About) -> ObjectReference {
     )
 }
 
-/// What selects the pods of brokers, as text for autoscalers.
+/// Selects one pod of each group, because an autoscaler takes the number of pods for the number of groups.
 fn selector(parts: Parts<'_>) -> String {
-    let labels: BTreeMap<String, String> = parts.build().selector(Component::Broker, None);
+    let mut labels = parts.build().selector(Component::Broker, None);
+    labels.insert(LABEL_ROLE.to_owned(), "master".to_owned());
     labels
         .iter()
         .map(|(key, value)| format!("{key}={value}"))

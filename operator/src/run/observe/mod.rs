@@ -37,7 +37,9 @@ use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use kube::runtime::reflector::ObjectRef;
-use rmq_operator_api::keys::{ANNOTATION_CORDON, FINALIZER_CLUSTER, LABEL_COMPONENT, LABEL_GROUP};
+use rmq_operator_api::keys::{
+    ANNOTATION_CORDON, ANNOTATION_DRAINED, FINALIZER_CLUSTER, LABEL_COMPONENT, LABEL_GROUP,
+};
 use rmq_operator_api::{AdvertisedFrom, BrokerGroup, ByteQuantity, ControllerStorageSpec};
 use rmq_types::{BrokerName, Clock as _, SystemClock, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -238,7 +240,11 @@ pub(super) async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupS
     let set = set(sight, &name);
     let (mut volumes, mut older_disks) = (BTreeMap::new(), false);
     for claim in sight.claims.iter().filter(|claim| is_of(claim.labels())) {
-        older_disks |= is_older(claim, object.as_ref());
+        let is_drained = claim
+            .annotations()
+            .get(ANNOTATION_DRAINED)
+            .is_some_and(|it| it == "true");
+        older_disks |= !is_drained && is_older(claim, object.as_ref());
         if let Some(ordinal) = ordinal_of(&claim.name_any()) {
             volumes.insert(ordinal, VolumeSeen::of(claim, None));
         }

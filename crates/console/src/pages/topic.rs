@@ -32,11 +32,17 @@ impl Topic {
         let (master, _) = brokers.successes().next().ok_or_else(missing)?;
         let is_system = is_system_topic(name.as_str(), master);
         let addr = master.addr.as_deref().unwrap_or_default();
-        let config = cx
+        let mut config = cx
             .admin()
             .topic_config(addr, &name)
             .await?
             .ok_or_else(missing)?;
+        if config.write_queue_nums == 0
+            && let Ok(Some(order)) = cx.admin().order_status(&name).await
+        {
+            // This master has left the topic's fixed list.
+            config.write_queue_nums = order.queues.into_values().max().unwrap_or(0) as i32;
+        }
         Ok(Self {
             name,
             config,

@@ -166,7 +166,9 @@ async fn scale(cx: Context, plan: Plan, name: TopicName, queues: u32) -> Result<
     let status = cx.admin().order_status(&name).await;
     let status = status.map_err(Error::unavailable)?.unwrap_or_default();
     let mut wanted = status.target().clone();
-    wanted.values_mut().for_each(|count| *count = queues);
+    for count in wanted.values_mut() {
+        *count = queues;
+    }
     let command = CommandLine::new("topic scale").arg(name.as_str());
     let plan = plan.command(command.option("--queues", queues).flag("--yes", true));
     Ok(plan.ask_for_name().apply(async move {

@@ -113,10 +113,11 @@ impl Run {
 
     fn finish(&mut self) {
         let ends = (0..200).any(|_| self.pass(usize::MAX).is_idle());
+        let shape = self.shape.to_owned();
         assert!(
             ends,
             "{}: {:?} {:#?}",
-            self.shape,
+            shape,
             self.pass(0),
             texts(&self.steps)
         );

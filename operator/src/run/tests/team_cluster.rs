@@ -79,10 +79,10 @@ impl Master {
             }
             code::DELETE_TOPIC_IN_BROKER => drop(self.topics.remove(&field("topic"))),
             code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP => {
-                drop(self.groups.insert(text(&body["groupName"]), body))
+                self.groups.insert(text(&body["groupName"]), body);
             }
             code::AUTH_CREATE_USER | code::AUTH_UPDATE_USER => {
-                drop(self.users.insert(field("username"), body))
+                self.users.insert(field("username"), body);
             }
             code::AUTH_DELETE_USER => drop(self.users.remove(&field("username"))),
             code::AUTH_UPDATE_ACL => drop(self.acls.insert(field("subject"), body)),

@@ -16,8 +16,8 @@ use ledger::Amounts;
 use rmq_auth::Acl;
 use rmq_operator_api::PermissionAction::{Get, List, Pub, Sub};
 use rmq_operator_api::{
-    AclPolicy, ConsumerGroup, LongDurationText, ObjectDeletionPolicy::Retain, Permission,
-    PermissionDecision::Allow, TeamGrant, Topic, User, UserType,
+    AccessControl, AclPolicy, ConsumerGroup, LongDurationText, ObjectDeletionPolicy::Retain,
+    Permission, PermissionDecision::Allow, RocketMQCluster, TeamGrant, Topic, User, UserType,
 };
 use rmq_protocol::body::{PolicyInfo, QuotaLimit};
 use rmq_types::system::{DLQ_PREFIX, LMQ_PREFIX, RETRY_PREFIX};
@@ -125,6 +125,14 @@ fn policy(it: &mut AclPolicy, grant: &TeamGrant) -> Result<Amounts, String> {
     let fits = user.starts_with(&grant.prefix) || permissions.iter().all(shares);
     require!(fits, "{user} is not in the team: remove groups and Deny");
     check_acl(&acl(user, &[], from_ref(&*it))?).map(|()| Amounts::new())
+}
+
+/// Why the brokers do not keep a cluster's teams apart.
+pub fn warning(cluster: &RocketMQCluster) -> Option<String> {
+    let mut security = cluster.spec.security.iter();
+    let holds = security.any(|it| it.authorization && it.access_control == AccessControl::Enforced);
+    let text = "only accessControl: Enforced, with authorization, keeps teams' clients apart";
+    (!holds && !cluster.spec.teams.is_empty()).then(|| text.to_owned())
 }
 
 /// The grant of a namespace.

@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use rmq_operator::config_files;
 use rmq_operator::local::{Contents, check_user};
 use rmq_operator::run::{check_binding, lite_topic_expiry};
-use rmq_operator::teams::{Declared, Ledger, grant_of};
+use rmq_operator::teams::{Declared, Ledger, grant_of, warning};
 use rmq_operator_api::{
     AccessControl, AclPolicy, ArchiveSpec, ConsumerGroup, MANIFEST_BYTES_MAX, Manifest,
     RestoreFromSpec, RocketMQCluster, RocketMQClusterSpec, Topic, User, UserQuota, UserType,
@@ -70,7 +70,7 @@ pub(super) fn check(manifest: Manifest, shown: &str) -> anyhow::Result<(RocketMQ
         }
         anyhow::bail!("{shown} has {} problems, listed above", problems.len());
     }
-    for note in &keys.notes {
+    for note in keys.notes.iter().chain(&warning(&cluster)) {
         say!("note: {note}");
     }
     let security = cluster.spec.security.as_ref();
@@ -98,11 +98,13 @@ fn admitted(mut it: Manifest, problems: &mut Vec<String>) -> Manifest {
     problems.extend(admit(&mut it.consumer_groups, &it.cluster));
     problems.extend(admit(&mut it.users, &it.cluster));
     problems.extend(admit(&mut it.acl_policies, &it.cluster));
-    for user in it.users.iter().filter(|user| user.is_guest()) {
+    for user in &it.users {
         if let Some(source) = &user.spec.password_secret_ref
             && let title = format!("Secret {}", source.name)
             && let Some(secret) = it.contents.get(&title)
-            && secret["metadata"]["namespace"] != user.origin()
+            && let namespace = secret["metadata"]["namespace"].as_str().unwrap_or_default()
+            && namespace != user.origin()
+            && (user.is_guest() || grant_of(&it.cluster.spec.teams, namespace).is_ok())
         {
             problems.push(format!("{title} must be only in its user's namespace"));
         }
@@ -113,12 +115,16 @@ fn admitted(mut it: Manifest, problems: &mut Vec<String>) -> Manifest {
 /// Returns the refusals. No two kinds share a ceiling, so each has its own ledger.
 fn admit<K: Declared>(all: &mut [K], cluster: &RocketMQCluster) -> Vec<String> {
     let (mut ledger, mut refusals, own) = (Ledger::default(), Vec::new(), cluster.name_any());
+    let names: Vec<_> = all.iter().map(|it| it.stored_name().to_owned()).collect();
     for it in all.iter_mut().filter(|it| it.cluster_ref().0 == own) {
+        let uses = names.iter().filter(|name| *name == it.stored_name());
+        let is_taken = it.is_guest() && K::kind(&()) != "AclPolicy" && uses.count() > 1;
         let admitted = match grant_of(&cluster.spec.teams, it.origin()) {
             Err(_) if !it.is_guest() => continue,
             _ if !it.is_guest() || cluster.namespace().is_some_and(|home| home != it.home()) => {
                 Err("set spec.clusterNamespace to the cluster's namespace".to_owned())
             }
+            _ if is_taken => Err("another object has the same name: remove one".to_owned()),
             grant => grant.and_then(|grant| ledger.admit(grant, &*it)),
         };
         match admitted {

@@ -44,17 +44,7 @@ impl BrokerResource for AclPolicy {
 
     async fn apply(&self, (): &(), target: &Target<'_>) -> Result<(Outcome, ()), NotApplied> {
         ensure_access_control(target.parts())?;
-        let (user, cluster) = (&self.spec.user, target.cluster);
-        let users = teams::named::<User>(target.parts(), user);
-        let is_refused = |it: &User| it.is_guest() && !teams::is_granted(it, cluster);
-        // Only another team's part can be written without the user's own permissions.
-        let shares =
-            teams::grant(cluster, self.origin()).is_ok_and(|it| !user.starts_with(&it.prefix));
-        if !shares && users.first().is_some_and(is_refused) {
-            let why = format!("it waits until User {user} keeps to its grant");
-            return Err((ConditionReason::NotGranted, why));
-        }
-        if self.is_guest() {
+        if self.is_guest() || refused_team(&self.spec.user, target.parts()).is_some() {
             return Ok((Box::pin(replace_part(self, target)).await?, ()));
         }
         let acl = &acl_of(&self.spec.user, target.parts())?;
@@ -73,7 +63,7 @@ impl BrokerResource for AclPolicy {
         _: ClusterName,
         target: &Target<'_>,
     ) -> Result<Vec<String>, String> {
-        if self.is_guest() {
+        if self.is_guest() || refused_team(&self.spec.user, target.parts()).is_some() {
             let outcome = Box::pin(replace_part(self, target)).await;
             return outcome.map_err(|(_, why)| why)?.into_complete();
         }
@@ -130,17 +120,32 @@ fn fits(policy: &AclPolicy, parts: Parts<'_>) -> bool {
     entries <= TEAM_ENTRIES_MAX
 }
 
-/// Replaces only the entries under the team's prefix, because the user may be anybody's.
+/// The prefix of the team whose `User` of this name is outside its grant.
+fn refused_team<'a>(username: &str, parts: Parts<'a>) -> Option<&'a String> {
+    let users = teams::named::<User>(parts, username);
+    let grant = teams::grant(parts.cluster, users.first()?.origin()).ok()?;
+    users[0].confined(grant).is_err().then_some(&grant.prefix)
+}
+
+/// A team replaces only the entries under its prefix, because the user may be anybody's. A refused `User` keeps
+/// those that it can have given itself, and no others.
 async fn replace_part(policy: &AclPolicy, target: &Target<'_>) -> Result<Outcome, NotApplied> {
     let (parts, admin, user) = (target.parts(), &target.admin, &policy.spec.user);
     let is_deleted = policy.metadata.deletion_timestamp.is_some();
-    if !is_deleted && !fits(policy, parts) {
+    if policy.is_guest() && !is_deleted && !fits(policy, parts) {
         let why = format!("policies may give one user {TEAM_ENTRIES_MAX} names: use a final *");
         return Err((ConditionReason::NotGranted, why));
     }
-    let prefix = &teams::grant(parts.cluster, policy.origin())?.prefix;
-    let is_ours = &|entry: &PolicyEntryInfo| {
+    let is_under = |entry: &PolicyEntryInfo, prefix: &String| {
         (entry.resource.split_once(':')).is_some_and(|(_, name)| stem(name).starts_with(prefix))
+    };
+    let team = teams::grant(parts.cluster, policy.origin()).ok();
+    let is_ours = |entry: &PolicyEntryInfo| team.is_none_or(|it| is_under(entry, &it.prefix));
+    let refused = refused_team(user, parts);
+    let stays = &|entry: &PolicyEntryInfo| {
+        let is_plain = |it: &String| matches!(it.as_str(), "Pub" | "Sub" | "Get" | "List");
+        let is_plain = entry.decision == "Deny" || entry.actions.iter().all(is_plain);
+        !is_ours(entry) || (is_plain && refused.is_some_and(|it| is_under(entry, it)))
     };
     let edit = Box::pin(teams::books(parts)).await.acl_edit.clone();
     let _alone = edit.lock().await;
@@ -153,7 +158,7 @@ async fn replace_part(policy: &AclPolicy, target: &Target<'_>) -> Result<Outcome
         }
         let mut acl = admin.acl_at(&master, user).await?;
         for it in &mut acl {
-            it.entries.retain(|entry| !is_ours(entry));
+            it.entries.retain(stays);
         }
         acl.push(part.clone());
         acl.retain(|it| !it.entries.is_empty());

@@ -91,6 +91,11 @@ pub(crate) trait BrokerResource: Watched + Declared {
         target: &Target<'_>,
     ) -> impl Future<Output = Result<(Outcome, Self::Details), NotApplied>> + Send;
 
+    /// What still takes effect of a team's refused edit.
+    fn when_refused(&self, _parts: Parts<'_>) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
     /// Deletes it and returns the brokers that did so. Fails if any broker that was asked did not.
     fn delete(
         &self,
@@ -136,6 +141,11 @@ impl<K: BrokerResource> Reconcile for K {
         if self.meta().deletion_timestamp.is_none() {
             let admitted = Box::pin(admit(self, parts)).await;
             hold(deletes && (was_admitted || admitted.is_ok())).await?;
+            if let (Err((ConditionReason::NotGranted, _)), Some(parts)) = (&admitted, parts)
+                && (owns && is_held)
+            {
+                Box::pin(self.when_refused(parts)).await;
+            }
             let applied = match admitted {
                 Ok((object, name, target)) => Box::pin(object.apply(&name, &target)).await,
                 Err(why) => Err(why),

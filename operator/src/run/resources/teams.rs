@@ -3,11 +3,11 @@
 //! **Invariant:** a grant is in force only while both the spec and the status have it. It leaves the status only
 //! when its users are disabled on every group, so a withdrawal depends on no object of the team.
 
-use super::broker_object::on_every_master;
+use super::broker_object::{Outcome, on_every_master};
 use super::lifecycle::{BrokerResource, NotApplied, in_force, objects_in, rank};
 use super::{acl_policy::ensure_access_control, user::unless_unsupported};
 use crate::run::{cluster::objects::Parts, runtime::context::key};
-use crate::teams::{Declared, Ledger, grant_of, ledger};
+use crate::teams::{Declared, Ledger, grant_of, ledger, warning};
 use rmq_admin::{AdminClient, AskError};
 use rmq_operator_api::ConditionReason::{NotGranted, Unreachable};
 use rmq_operator_api::{RocketMQCluster, TeamGrant, TeamStatus, User, team_problems};
@@ -22,6 +22,8 @@ pub(crate) struct Books {
     ledger: Ledger,
     due: Option<Instant>,
     was_ever_read: bool,
+    /// Super users are the owner's, whatever their names.
+    pub(super) supers: Vec<String>,
     failure: Option<String>,
     /// Held while a team's part of an ACL is read and replaced.
     pub(super) acl_edit: Arc<Mutex<()>>,
@@ -36,6 +38,7 @@ pub(super) async fn books(parts: Parts<'_>) -> OwnedMutexGuard<Books> {
         return it;
     }
     let (admin, found) = (&parts.identified_admin().await, &Mutex::new(Vec::new()));
+    let supers = &Mutex::new(Vec::new());
     let read = |master: String| async move {
         let mut found = found.lock().await;
         for (name, it) in admin.topic_configs_at(&master).await? {
@@ -47,6 +50,9 @@ pub(super) async fn books(parts: Parts<'_>) -> OwnedMutexGuard<Books> {
         if ensure_access_control(parts).is_ok() {
             let mut quotas = unless_unsupported(admin.quotas_at(&master).await)?;
             for user in admin.users_at(&master).await? {
+                if user.user_type.as_deref() == Some("Super") {
+                    supers.lock().await.push(user.username.clone());
+                }
                 let quota = quotas.remove(&(QuotaKind::User, user.username.clone()));
                 found.push((user.username, ledger::of_user(quota.unwrap_or_default())));
             }
@@ -56,6 +62,8 @@ pub(super) async fn books(parts: Parts<'_>) -> OwnedMutexGuard<Books> {
     let outcome = on_every_master(parts, read).await;
     let (found, is_complete) = (found.lock().await.split_off(0), outcome.failed.is_empty());
     it.ledger.read(found, is_complete);
+    it.supers.retain(|_| outcome.applied.is_empty());
+    it.supers.append(&mut *supers.lock().await);
     it.was_ever_read |= !outcome.applied.is_empty();
     it.due = Some(Instant::now() + Duration::from_secs(if is_complete { 30 } else { 5 }));
     it.failure = (outcome.into_complete().err()).map(|it| format!("no figures from {it:.200}"));
@@ -87,6 +95,9 @@ pub(super) async fn admit<K: Declared>(object: &K, parts: Parts<'_>) -> Result<K
     let mut books = Box::pin(books(parts)).await;
     if !books.was_ever_read {
         return Err((Unreachable, books.failure.clone().unwrap_or_default()));
+    }
+    if K::kind(&()) == "User" && books.supers.iter().any(|it| it == object.stored_name()) {
+        return Err((NotGranted, "a Super user has this name: rename it".into()));
     }
     (books.ledger.admit(grant, object)).map_err(|why| (NotGranted, why))
 }
@@ -132,34 +143,40 @@ pub(crate) async fn align(parts: Parts<'_>, teams: &mut Vec<TeamStatus>) {
             prefix: grant.prefix.clone(),
             namespaces: grant.namespaces.clone(),
             used: books.ledger.used(grant),
-            message: unseen.or_else(|| books.failure.clone()),
+            message: unseen
+                .or_else(|| books.failure.clone())
+                .or(warning(cluster)),
         });
         let stays = |name: &String| grant.namespaces.contains(name);
         withdrawn.retain(|it| it.prefix != grant.prefix || !it.namespaces.iter().all(stays));
     }
     for mut team in withdrawn {
-        if let Err(why) = Box::pin(withdraw(parts, &team.prefix)).await {
+        let outcome = Box::pin(withdraw(parts, &team.prefix)).await;
+        if let Err(why) = outcome.into_complete() {
             team.message = Some(format!("withdrawn, but still enabled on {why:.200}"));
             teams.push(team);
         }
     }
 }
 
-async fn withdraw(parts: Parts<'_>, prefix: &str) -> Result<Vec<String>, String> {
+async fn withdraw(parts: Parts<'_>, prefix: &str) -> Outcome {
     let selected = |user: &User| user.username().starts_with(prefix);
     let spared = &[in_force(parts, selected), guests(parts, selected)].concat();
+    let is_spared = |name: &str| spared.iter().any(|it| it.username() == name);
+    disable_all(parts, &|name| name.starts_with(prefix) && !is_spared(name)).await
+}
+
+pub(super) async fn disable_all(parts: Parts<'_>, is_meant: &impl Fn(&str) -> bool) -> Outcome {
     let admin = &parts.identified_admin().await;
     let sweep = |master: String| async move {
         for user in unless_unsupported(admin.users_at(&master).await)? {
-            let is_spared = user.user_type.as_deref() == Some("Super")
-                || spared.iter().any(|it| it.username() == user.username);
-            if user.username.starts_with(prefix) && !is_spared {
+            if is_meant(&user.username) && user.user_type.as_deref() != Some("Super") {
                 disable(admin, &master, user).await?;
             }
         }
         Ok(())
     };
-    on_every_master(parts, sweep).await.into_complete()
+    on_every_master(parts, sweep).await
 }
 
 pub(super) async fn disable(admin: &AdminClient, at: &str, it: UserInfo) -> Result<(), AskError> {

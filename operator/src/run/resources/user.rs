@@ -116,6 +116,14 @@ impl BrokerResource for User {
         Ok((outcome, overlap.map(|overlap| overlap.until)))
     }
 
+    /// A mistake must not keep a user from being disabled. The reconcile is repeated, and so is this.
+    async fn when_refused(&self, parts: Parts<'_>) {
+        let is_first = teams::named::<Self>(parts, self.username()).first() == Some(self);
+        if !self.spec.enabled && is_first {
+            let _ = teams::disable_all(parts, &|name| name == self.username()).await;
+        }
+    }
+
     /// Also while access control is off: the account would otherwise return when it is turned on again.
     async fn delete(
         &self,
@@ -124,6 +132,9 @@ impl BrokerResource for User {
         target: &Target<'_>,
     ) -> Result<Vec<String>, String> {
         let delete = |master: String| async move {
+            if self.is_guest() && teams::books(target.parts()).await.supers.contains(name) {
+                return Ok(());
+            }
             unless_unsupported(target.admin.delete_user_at(&master, name).await)
         };
         on_every_master(target.parts(), delete)

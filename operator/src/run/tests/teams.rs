@@ -174,7 +174,7 @@ async fn the_status_shows_use_and_an_unwatched_namespace_and_comes_to_rest() {
         status[0]["used"],
         json!({"topics": 1, "maxUsers": 1, "sendMessagesPerSecond": 10})
     );
-    assert_eq!(status[0]["message"], Value::Null);
+    assert!(status[0]["message"].to_string().contains("accessControl"));
     assert!(status[1]["message"].to_string().contains("cannot see b"));
     assert_eq!(rig.grant(grants()).await, status);
     let context = &*rig.operator();
@@ -378,4 +378,46 @@ async fn a_clusters_reconcile_accepts_grants_and_admits_their_namespaces_to_the_
     let rules = &scene.world.objects[&path(Kind::NetworkPolicy, "shop-broker")]["spec"]["ingress"];
     let admits = |rule: usize| rules[rule].to_string().contains(r#"metadata.name":"a2""#);
     assert!(admits(0) && !admits(1), "{rules}");
+}
+
+#[tokio::test]
+async fn a_refused_user_keeps_its_own_rights_loses_what_the_owner_revokes_and_can_be_disabled() {
+    let rig = Rig::new().await;
+    rig.edit(
+        "a/users/a-x",
+        json!({"permissions": reading("a-own")}),
+        "Applied",
+    )
+    .await;
+    let given = json!([reading("payroll")[0], {"topics": ["a-all"], "actions": ["All"]}]);
+    rig.edit(
+        "mq/aclpolicies/p",
+        json!({"user": "a-x", "permissions": given}),
+        "Applied",
+    )
+    .await;
+    rig.edit("a/users/a-x", json!({"type": "Super"}), "NotGranted")
+        .await;
+    rig.edit(
+        "mq/aclpolicies/p",
+        json!({"permissions": reading("news")}),
+        "Applied",
+    )
+    .await;
+    let rights = ["a-own", "news", "payroll", "a-all"].map(|it| rig.allows("a-x", it));
+    assert_eq!(rights, [true, true, false, false]);
+    declare(&rig.server, "a/users/a-x", json!({"enabled": false}));
+    rig.reconcile("a/users/a-x").await;
+    assert!(!rig.is_enabled("a-x"));
+}
+
+#[tokio::test]
+async fn a_team_neither_adopts_nor_disables_nor_deletes_a_super_user() {
+    let rig = Rig::new().await;
+    rig.edit("a/users/a-x", json!({}), "Applied").await;
+    rig.master.lock().users.get_mut("a-x").unwrap()["userType"] = json!("Super");
+    rig.edit("a/users/a-x", json!({"enabled": false}), "NotGranted")
+        .await;
+    rig.delete("a/users/a-x").await;
+    assert!(rig.is_enabled("a-x"));
 }

@@ -71,3 +71,21 @@ fn an_object_outside_its_grant_stops_the_start() {
         assert!(error.contains(words), "{error}");
     }
 }
+
+#[test]
+fn a_team_takes_neither_the_name_nor_the_password_of_the_owners_user() {
+    let dir = tempfile::tempdir().unwrap();
+    let owners = "---\n{apiVersion: v1, kind: Secret, metadata: {name: s, namespace: team-orders}}\n---\n\
+                  apiVersion: rocketmq.rs/v1alpha1\nkind: User\nmetadata: {name: root}\nspec:\n  cluster: shop\n  ";
+    for (field, words) in [
+        ("username: orders-app", "the same name"),
+        (
+            "passwordSecretRef: {name: s, key: k}",
+            "its user's namespace",
+        ),
+    ] {
+        let manifest = write(dir.path(), "teams.yaml", &[EXAMPLE, owners, field].concat());
+        let error = refusal(&["up", &manifest, "--ports=free", "--data", data(&dir)]);
+        assert!(error.contains(words), "{error}");
+    }
+}

@@ -36,7 +36,7 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     ensure!(leak.is_none(), "{leak:?}");
     ensure!(
         missing.contains("metrics/report-proxy") && !missing.contains("objects/"),
-        "{missing}"
+        "missing.txt is wrong: {missing}"
     );
     for (files, expected) in [
         ("status.txt", "broker-0"),

@@ -10,6 +10,7 @@ mod tests;
 use super::{Server, admin, status, words};
 use anyhow::{Context as _, Result};
 use flate2::{Compression, write::GzEncoder};
+use rmq_operator_api::defaults::HTTP_PORT;
 use rmq_operator_api::keys::{LABEL_CLUSTER, LABEL_COMPONENT};
 use serde_json::Value;
 use std::{collections::BTreeMap, fs::File, path::PathBuf, time::Duration};
@@ -181,8 +182,9 @@ impl Report {
         if state.is_some_and(|it| it["restartCount"] != 0) {
             want(format!("logs/{name}.old.log"), &(log + "&previous=true"));
         }
-        let port = named(&container["ports"], "http").filter(|_| role != "console")?;
-        let metrics = format!(":{}/proxy/metrics", port["containerPort"]);
+        let mut ports = container["ports"].as_array()?.iter();
+        ports.find(|it| it["containerPort"] == HTTP_PORT)?;
+        let metrics = format!(":{HTTP_PORT}/proxy/metrics");
         want(format!("metrics/{name}.txt"), &metrics).map(drop)
     }
 }

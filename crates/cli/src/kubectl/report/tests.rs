@@ -60,7 +60,7 @@ fn broken_cluster(uri: &str) -> Option<(StatusCode, String)> {
             "metadata": {"name": "shop-0", "namespace": "mq", "labels": {LABEL_COMPONENT: "broker"}},
             "spec": {"containers": [
                 {"name": "sidecar", "args": ["4711"], "command": ["4711"], "env": [{"value": "4711"}]},
-                {"name": "broker", "ports": [{"name": "http", "containerPort": 5557}]},
+                {"name": "broker", "ports": [{"name": "http-metrics", "containerPort": 5557}]},
             ]},
             "status": {"containerStatuses": [
                 {"name": "broker", "restartCount": 1},

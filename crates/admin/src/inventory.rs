@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_protocol::{
     body::{
-        AclInfo, ClusterInfo, ConsumerConnection, ConsumerRunningInfo, KvTable, ProducerTable,
-        SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper, UserInfo,
+        AclInfo, ClusterInfo, ConsumerConnection, ConsumerRunningInfo, KvConfigFile, KvTable,
+        ProducerTable, SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper, UserInfo,
     },
-    header::{GetConsumerRunningInfo, KvNamespace, PutKv},
+    header::{GET_ALL_KV_CONFIG, GetConsumerRunningInfo, KvNamespace, PutKv, ROSTER_NAMESPACE},
     remoting::{Command, request_code, response_code},
 };
 use rmq_types::{GroupName, TopicName, system};
@@ -353,6 +353,39 @@ impl AdminClient {
         };
         let put = request(request_code::PUT_KV_CONFIG, &header);
         self.ask_every_name_server(&put).await
+    }
+
+    /// Gives each of these NameServers the KV entries that it lacks and another one has.
+    pub async fn share_kv(&self, addrs: &[String]) -> Result<(), AskError> {
+        let mut tables = Vec::new();
+        for addr in addrs {
+            let list = Command::request(GET_ALL_KV_CONFIG);
+            let file = self.fetch(addr, list, KvConfigFile::from_json).await?;
+            tables.push(file.config_table);
+        }
+        // Each NameServer keeps a roster of its own.
+        let mut all = BTreeMap::new();
+        for (namespace, entries) in tables
+            .iter()
+            .flatten()
+            .filter(|it| it.0 != ROSTER_NAMESPACE)
+        {
+            all.extend(entries.iter().map(|(key, value)| ((namespace, key), value)));
+        }
+        for ((namespace, key), value) in all {
+            let header = PutKv {
+                namespace: namespace.into(),
+                key: key.into(),
+                value: value.into(),
+            };
+            for (addr, has) in addrs.iter().zip(&tables) {
+                if !has.get(namespace).is_some_and(|it| it.contains_key(key)) {
+                    self.ask(addr, request(request_code::PUT_KV_CONFIG, &header))
+                        .await?;
+                }
+            }
+        }
+        Ok(())
     }
 }
 

@@ -157,8 +157,7 @@ pub struct RocketMQClusterSpec {
             ? self.resources.requests.memory : '32Mi']\
          .all(m, quantity(m).compareTo(quantity('32Mi')) >= 0)"
     ).message(crate::rules::NAME_SERVER_MEMORY), validation = Rule::new(
-        "has(self.storage) == has(oldSelf.storage) && \
-         (!has(self.storage) || self.storage == oldSelf.storage)"
+        "has(self.storage) == has(oldSelf.storage)"
     ).message(crate::rules::NAME_SERVER_DISK), validation = Rule::new(
         "!has(self.externalRef) || self.externalRef.all(a, self.externalRef.exists_one(b, a == b))"
     ).message("nameServer.externalRef must not list an address twice"))]
@@ -319,7 +318,7 @@ pub struct NameServerSpec {
     pub external_ref: Vec<String>,
 
     /// Volume for each NameServer's KV configuration, which admin tools set at run time. If
-    /// omitted, that configuration is lost with the pod. Immutable.
+    /// omitted, that configuration is lost with the pod. It cannot be added or removed later.
     pub storage: Option<ControllerStorageSpec>,
 
     /// Keys of `namesrv.conf`. Unknown keys are rejected.
@@ -351,9 +350,8 @@ pub struct ControllerSpec {
     #[serde(default)]
     pub failover: FailoverSpec,
 
-    /// Volume for each controller's copy of the Raft log. Immutable.
+    /// Volume for each controller's copy of the Raft log.
     #[serde(default)]
-    #[x_kube(validation = Rule::new("self == oldSelf").message(crate::rules::CONTROLLER_DISK))]
     pub storage: ControllerStorageSpec,
 
     /// Resource requests and limits of each controller.

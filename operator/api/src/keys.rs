@@ -33,6 +33,8 @@ pub const ANNOTATION_MOVE_IN_PLACE: &str = "rocketmq.rs/move-in-place";
 pub const ANNOTATION_TEMPORARY: &str = "rocketmq.rs/temporary-member";
 /// Annotation of a PVC, written by the operator: the class and size that the manifest had for it, as JSON.
 pub const ANNOTATION_MADE_FOR: &str = "rocketmq.rs/made-for";
+/// Annotation of the NameServers' Service, written by the operator: the UID of a pod that it has replaced.
+pub const ANNOTATION_REPLACED_POD: &str = "rocketmq.rs/replaced-pod";
 /// Annotation of a lost member's Service, written by the operator: the pod that answers in its place.
 pub const ANNOTATION_STAND_IN: &str = "rocketmq.rs/stand-in";
 /// Annotation of a BrokerGroup: `true` lets clients send to it no more.

@@ -8,8 +8,6 @@ pub const NAMES_TOGETHER: &str = "\
     StatefulSet names are derived from both";
 /// `controller.replicas`.
 pub const CONTROLLERS_ODD: &str = "controller.replicas must be odd";
-/// `controller.storage`.
-pub const CONTROLLER_DISK: &str = "controller.storage is immutable";
 /// `controller.failover.masterLease`.
 pub const LEASE_BOUNDS: &str = "failover.masterLease must be from 1s to 60s";
 /// `controller.failover.detectTimeout`.
@@ -90,7 +88,7 @@ pub const IMAGE_OR_CATALOG: &str =
     "imageCatalogRef selects the image: remove image.repository, image.tag and image.digest";
 /// `nameServer.storage`.
 pub const NAME_SERVER_DISK: &str =
-    "nameServer.storage is immutable: existing pods keep their volumes";
+    "nameServer.storage cannot be added or removed; only its class and size can change";
 /// `nameServer.port`.
 pub const NAME_SERVER_PORT_TAKEN: &str =
     "nameServer.port cannot be 5557, which is the port for metrics and health checks";

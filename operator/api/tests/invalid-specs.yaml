@@ -219,10 +219,6 @@
 - says: there are at most five controllers
   spec: {version: 0.1.0, controller: {replicas: 7}}
   message: spec.controller.replicas
-- says: a controller keeps its disk
-  was: {version: 0.1.0, controller: {storage: {size: 1Gi}}}
-  spec: {version: 0.1.0, controller: {storage: {size: 2Gi}}}
-  message: controller.storage is immutable
 - says: a proxy section runs a proxy
   spec: {version: 0.1.0, proxy: {replicas: 0}}
   message: spec.proxy.replicas
@@ -254,7 +250,7 @@
 - says: disks of NameServers cannot come later
   was: {version: 0.1.0}
   spec: {version: 0.1.0, nameServer: {storage: {size: 1Gi}}}
-  message: nameServer.storage is immutable
+  message: nameServer.storage cannot be added or removed
 - says: proxies grow from their number upwards
   spec: {version: 0.1.0, proxy: {replicas: 4, autoscaling: {maxReplicas: 3}}}
   message: proxy.autoscaling.maxReplicas must be at least proxy.replicas

@@ -82,6 +82,7 @@ pub fn check(
         | Step::PushControllerConfig { .. }
         | Step::AddController { .. }
         | Step::CopyMetadata { .. }
+        | Step::RefillNameServers
         | Step::SetTemporary { .. }
         | Step::MarkDrained { .. } => Ok(()),
         Step::RemoveFinalizer => case.finalizer(),
@@ -128,7 +129,11 @@ pub fn check(
         Step::ForgetMember { group, broker_id } => case.forget(*group, *broker_id),
         Step::GrowVolume { claim, bytes, .. } => case.grow(claim, *bytes),
         Step::RecreateSet { component, uid } => case.same_set(component.set(observed), uid),
-        Step::ReplaceServer { component, pod } => case.replace_server(*component, &pod.0, &pod.1),
+        Step::ReplaceServer {
+            component,
+            claim,
+            pod,
+        } => case.replace_server(*component, claim.as_ref(), pod),
         Step::ReplaceVolume {
             group,
             ordinal,

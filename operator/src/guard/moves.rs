@@ -1,10 +1,10 @@
-//! What holds when a server gives up its volume.
+//! What holds when a server gives up a volume that works.
 //!
 //! **Invariant:** a broker group keeps its number of whole copies, and the controllers keep a majority.
 
 use super::{Case, Invariant, Refusal};
 use crate::observe::{GroupSeen, PodSeen};
-use crate::plan::{Component, GroupWanted, moves};
+use crate::plan::{Component, GroupWanted, Servers, moves};
 
 impl Case<'_> {
     pub(super) fn move_member(
@@ -36,20 +36,60 @@ impl Case<'_> {
 
     pub(super) fn replace_server(
         &self,
-        of: Component,
-        pod: &str,
-        uid: &str,
+        component: Component,
+        claim: Option<&(String, String)>,
+        (name, uid): &(String, String),
     ) -> Result<(), Refusal> {
-        let seen = &self.observed.controllers;
-        let pods = [&seen.pods[..], &self.observed.name_servers.pods].concat();
-        let pod = self.same_pod(&pods, pod, uid)?;
-        self.ensure(pod.lost_node.is_some(), Invariant::I9, "its node is back")?;
-        let view = seen.views.get(&pod.ordinal).and_then(|it| it.known());
-        let leader = seen.leader(self.desired.controllers.replicas);
+        let Some(servers) = Servers::of(self.observed, self.desired, component) else {
+            return self.refuse(Invariant::I6, "its StatefulSet was not found");
+        };
+        let pod = self.same_pod(servers.pods, name, uid)?;
+        let is_same = servers.volume(pod).map(|it| &it.uid) == claim.map(|(_, uid)| uid);
         self.ensure(
-            of != Component::Controllers || (view.is_none() && leader.is_some()),
+            is_same,
+            Invariant::I7,
+            "the volume has been replaced since it was observed",
+        )?;
+        let is_lost = pod.lost_node.is_some() && self.desired.replace_lost_after_millis().is_some();
+        self.ensure(
+            is_lost || servers.is_misplaced(pod),
+            Invariant::I9,
+            "its volume can stay",
+        )?;
+        if servers.is_blank(pod) && !(is_lost && component == Component::Controllers) {
+            return Ok(());
+        }
+        let all = servers.set.replicas.max(0) as usize;
+        let others = servers
+            .responding
+            .iter()
+            .filter(|it| it.name != *name)
+            .count();
+        let has_enough = others > 0 && (is_lost || others + 1 >= all);
+        self.ensure(
+            has_enough,
+            Invariant::I4,
+            format!("only {others} other {component} are ready"),
+        )?;
+        if component != Component::Controllers {
+            return Ok(());
+        }
+        let seen = &self.observed.controllers;
+        let answers = seen
+            .views
+            .get(&pod.ordinal)
+            .is_some_and(|it| it.known().is_some());
+        self.ensure(
+            !(is_lost && answers),
             Invariant::I5,
-            "the controller still responds, or the others are not a majority with a leader",
+            "the node is lost, but its controller still responds",
+        )?;
+        self.ensure(
+            others * 2 > all
+                && seen.members.len() == all
+                && seen.leader(servers.set.replicas).is_some(),
+            Invariant::I5,
+            "the other controllers are not a majority with a leader",
         )
     }
 }

@@ -111,6 +111,8 @@ pub struct NameServersSeen {
     pub pods: Vec<PodSeen>,
     /// What each of them says, by address; those of somebody else too.
     pub views: BTreeMap<String, Answer<NameServerView>>,
+    /// The UID of a replaced pod whose successor lacks the KV entries.
+    pub replaced: Option<String>,
 }
 
 impl NameServersSeen {
@@ -217,6 +219,8 @@ pub struct SetSeen {
     pub update_revision: Option<String>,
     /// Its claim template.
     pub storage: super::Storage,
+    /// Why there can be no volume of the class that the manifest has changed to.
+    pub class_problem: Option<String>,
     /// Whether it is being deleted.
     pub deleting: bool,
     /// Why Kubernetes does not make a pod that it lacks, in its words.

@@ -81,6 +81,8 @@ pub struct ControllersWanted {
     pub replicas: i32,
     /// How many shall be.
     pub target: i32,
+    /// The volume of each.
+    pub storage: Storage,
     /// Keys that they share.
     pub config: BTreeMap<String, String>,
 }
@@ -103,6 +105,8 @@ pub struct NameServersWanted {
     pub replicas: i32,
     /// Where brokers and clients find them, those of somebody else too. Never empty.
     pub addresses: Vec<String>,
+    /// The volume of each.
+    pub storage: Storage,
     /// Their live keys.
     pub live_config: BTreeMap<String, String>,
     /// Live keys that were set once, with the values that they have when nobody asks for them.
@@ -252,6 +256,12 @@ impl Desired {
                 addresses,
                 live_config: live(&spec.name_server.config, name_server),
                 managed_defaults: BTreeMap::new(),
+                storage: spec
+                    .name_server
+                    .storage
+                    .clone()
+                    .map(Storage::from)
+                    .unwrap_or_default(),
             },
             controllers: controllers(spec),
             proxies: spec
@@ -358,6 +368,7 @@ impl From<ControllerStorageSpec> for Storage {
 
 fn controllers(spec: &RocketMQClusterSpec) -> ControllersWanted {
     let replicas = ha_keys::controllers(spec);
+    let storage = spec.controller.as_ref().map(|it| it.storage.clone());
     let keys = ha_keys::controller(spec).into_iter();
     let config = keys.map(|(key, value)| (key.to_owned(), value));
     ControllersWanted {
@@ -367,6 +378,7 @@ fn controllers(spec: &RocketMQClusterSpec) -> ControllersWanted {
             replicas
         },
         target: replicas,
+        storage: storage.unwrap_or_default().into(),
         config: config.filter(|_| replicas > 0).collect(),
     }
 }

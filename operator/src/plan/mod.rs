@@ -17,6 +17,7 @@ mod master_zone;
 mod members;
 pub(crate) mod moves;
 mod name_servers;
+mod own_volumes;
 mod placement;
 mod restore;
 pub mod roll;
@@ -38,6 +39,7 @@ pub use desired::{
 pub(crate) use drain::finish_removals;
 pub(crate) use labels::role as member_role;
 pub use members::{candidates_now, members_now};
+pub(crate) use own_volumes::Servers;
 pub(crate) use roll::unsafe_to_restart;
 pub use step::{Component, RestartReason, Step, SwitchReason, Wait, WaitKind};
 
@@ -112,7 +114,8 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
     balancers(&mut draft);
     name_servers::plan(&mut draft);
     controllers::plan(&mut draft);
-    disruptions::of_servers(&mut draft);
+    own_volumes::plan(&mut draft, Component::NameServers);
+    own_volumes::plan(&mut draft, Component::Controllers);
     for index in desired.groups.keys() {
         group::plan(&mut draft, *index);
     }

@@ -58,8 +58,9 @@ pub(crate) fn refusal(seen: &GroupSeen, wanted: &GroupWanted, log_bytes: i64) ->
             rounded((needed >> 20) + 1)
         ));
     }
-    let alone = "only controllers can hand its log  over: set spec.controller.replicas";
-    seen.sync.is_none().then(|| alone.to_owned())
+    let alone = "only controllers can hand its log over: set spec.controller.replicas";
+    let class = seen.set.as_ref().and_then(|set| set.class_problem.clone());
+    class.or_else(|| seen.sync.is_none().then(|| alone.to_owned()))
 }
 
 /// The first other member that could not stand in for member `leaving`.

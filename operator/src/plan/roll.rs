@@ -75,7 +75,8 @@ pub(super) fn held(draft: &Draft<'_>, component: Component) -> Option<Wait> {
 pub(super) fn may_go_now(draft: &Draft<'_>, pod: &PodSeen) -> bool {
     let token = draft.desired.update.restart_token.as_ref();
     let asked = pod.restart_asked || (token.is_some() && pod.restart_token.as_ref() != token);
-    asked || pod.is_broken() || opens_at(&draft.desired.update.windows, draft.now).is_none()
+    let is_open = opens_at(&draft.desired.update.windows, draft.now).is_none();
+    !pod.stranded && (asked || pod.is_broken() || is_open)
 }
 
 /// Whether a move replaces the working pods of a group instead.
@@ -93,7 +94,7 @@ pub(super) fn lets_move(
     let mut earlier = outdated_name_servers(observed).chain(outdated_controllers(observed));
     let reason = if opens_at(&draft.desired.update.windows, draft.now).is_some() {
         Some("the next copy begins in the next maintenance window")
-    } else if earlier.next().is_some() {
+    } else if earlier.any(|it| !it.stranded) {
         Some("the rollout of NameServers and controllers comes first")
     } else {
         not_ours(draft).filter(|_| pod.is_outdated(newest(component.set(observed))))

@@ -300,9 +300,13 @@ pub enum Step {
     ReplaceServer {
         /// The part.
         component: Component,
+        /// The claim and its UID, if it has one.
+        claim: Option<(String, String)>,
         /// The pod and its UID.
         pod: (String, String),
     },
+    /// Give a replaced NameServer the KV entries of the others.
+    RefillNameServers,
     /// Record the temporary member of a move; the group's objects follow.
     SetTemporary {
         /// The group.
@@ -406,7 +410,7 @@ impl Step {
             | Self::GrowVolume { component, .. }
             | Self::RecreateSet { component, .. }
             | Self::ReplaceServer { component, .. } => *component,
-            Self::PushNameServerConfig { .. } => Component::NameServers,
+            Self::PushNameServerConfig { .. } | Self::RefillNameServers => Component::NameServers,
             Self::PushControllerConfig { .. }
             | Self::AddController { .. }
             | Self::RemoveController { .. }
@@ -498,6 +502,7 @@ impl fmt::Display for Step {
                 "recreate the StatefulSet of {component} for other volumes"
             ),
             Self::ReplaceServer { pod, .. } => write!(f, "replace pod {} with an empty one", pod.0),
+            Self::RefillNameServers => f.write_str("copy the KV entries to the new NameServer"),
             Self::SetTemporary { phase, .. } => f.write_str(change_of(*phase)),
             Self::ReplaceVolume { group, ordinal, .. } => write!(
                 f,

@@ -81,6 +81,7 @@ pub fn of_step(step: &Step) -> Option<Note> {
         | Step::LabelPod { .. }
         | Step::ShrinkControllers { .. }
         | Step::RecreateSet { .. }
+        | Step::RefillNameServers
         | Step::StopGroup { .. }
         | Step::Unregister { .. }
         | Step::DeleteVolume { .. }

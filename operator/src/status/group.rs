@@ -468,6 +468,7 @@ const fn op_of_step(step: &Step) -> Option<&'static str> {
         | Step::RemoveFinalizer
         | Step::DeleteOwnVolume { .. }
         | Step::ReplaceServer { .. }
+        | Step::RefillNameServers
         | Step::Apply { .. }
         | Step::PushNameServerConfig { .. }
         | Step::PushControllerConfig { .. }

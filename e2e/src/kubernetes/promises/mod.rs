@@ -367,6 +367,11 @@ pub(super) const LATE: &[Promise] = &[
         storage::kills,
     ),
     promise(
+        "move-servers",
+        "the volumes of controllers and NameServers grow and move",
+        storage::servers,
+    ),
+    promise(
         "lifecycle-history",
         "the Java client reads a topic from the bucket after new replicas, a failover and a new cluster on the volumes",
         history::check,

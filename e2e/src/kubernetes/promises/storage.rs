@@ -8,7 +8,7 @@ use super::super::minio::Minio;
 use super::super::rocketmq::{CHANGE, RocketMq, is, message};
 use super::super::{Found, operator};
 use super::history;
-use super::replicas::{Group, SINGLE, light};
+use super::replicas::{Group, SINGLE, SPEC, light};
 use super::under_load::{observe, opened};
 use crate::poll::until_every;
 use anyhow::{Context as _, ensure};
@@ -43,7 +43,7 @@ pub(super) fn class(kube: &KubeCluster) -> Found {
     refused(
         cluster,
         &json!({"storage": {"class": "absent"}}),
-        "StorageClass absent",
+        "absent does not exist",
     )?;
     ensure_planned(cluster, ("size", "2Mi"), "its log does not fit")?;
     for pod in ["class-broker-0-0", "class-broker-0-1"] {
@@ -138,6 +138,45 @@ pub(super) fn kills(kube: &KubeCluster) -> Found {
     ensure!(hit.len() == 3, "progress was reported only for {hit:?}");
     ensure_all(cluster, "broker", "/status/capacity/storage", "512Mi")?;
     Ok(format!("({said})"))
+}
+
+/// The volumes of controllers and NameServers grow, and then move with what they hold.
+pub(super) fn servers(kube: &KubeCluster) -> Found {
+    add_class(kube)?;
+    let spec = SPEC.replace(
+        "nameServer: {replicas: 1}",
+        "nameServer: {replicas: 2, storage: {size: 1Gi}}",
+    );
+    let group = Group::up_as(kube, "servers", (&spec, "2/2"))?;
+    let cluster = &group.cluster;
+    cluster.admin(&["topic", "create", "ledger", "--ordered"])?;
+    let (pods, before) = (cluster.pods()?, group.until_in_sync("2/2")?);
+    for (field, value, pointer) in [
+        ("size", "3Gi", "/status/capacity/storage"),
+        ("class", SECOND_CLASS, "/spec/storageClassName"),
+    ] {
+        ensure!(cluster.pods()? == pods, "growing volumes changed pods");
+        let edit = json!({"storage": {field: value}});
+        cluster.patch(&json!({"spec": {"controller": edit, "nameServer": edit}}).to_string())?;
+        cluster.until(2 * CHANGE, "the change is complete", |it| is(it, "Stable"))?;
+        ensure_all(cluster, "controller", pointer, value)?;
+        ensure_all(cluster, "namesrv", pointer, value)?;
+    }
+    for pod in ["servers-namesrv-0", "servers-namesrv-1"] {
+        let server = Container::of(kube, cluster.namespace(), pod)?;
+        server
+            .in_folder("/var/lib/rocketmq", "grep -r ledger .")
+            .context("a KV entry is lost")?;
+    }
+    let after = group.until_in_sync("2/2")?;
+    ensure!(
+        ["epoch", "rebuiltAt"]
+            .iter()
+            .all(|key| after[key] == before[key]),
+        "{after}"
+    );
+    group.switch_over(&[])?;
+    Ok(String::new())
 }
 
 fn claims(cluster: &RocketMq<'_>, component: &str) -> anyhow::Result<Vec<Value>> {

@@ -24,7 +24,7 @@ pub fn validate_change(old: &RocketMQCluster, new: &RocketMQCluster) -> Vec<Prob
         old.cluster_name(),
         new.cluster_name(),
     );
-    controllers(&mut found, old, new);
+
     listener(&mut found, old, new);
     let (was, is) = (&old.spec.brokers, &new.spec.brokers);
     immutable(
@@ -36,7 +36,7 @@ pub fn validate_change(old: &RocketMQCluster, new: &RocketMQCluster) -> Vec<Prob
     if was.names != is.names {
         found.rule("brokers.names", rules::NAMES_IMMUTABLE);
     }
-    if old.spec.name_server.storage != new.spec.name_server.storage {
+    if old.spec.name_server.storage.is_some() != new.spec.name_server.storage.is_some() {
         found.rule("nameServer.storage", rules::NAME_SERVER_DISK);
     }
     if old.spec.name_server.port != new.spec.name_server.port && !old.spec.operation.hibernated {
@@ -72,19 +72,6 @@ fn listener(found: &mut Findings, old: &RocketMQCluster, new: &RocketMQCluster) 
     };
     if !rolls {
         found.rule("listeners", rules::LISTENER_CHANGE);
-    }
-}
-
-fn controllers(found: &mut Findings, old: &RocketMQCluster, new: &RocketMQCluster) {
-    let Some(was) = &old.spec.controller else {
-        return;
-    };
-    let Some(is) = &new.spec.controller else {
-        // They stay, as many as there are.
-        return;
-    };
-    if is.storage != was.storage {
-        found.rule("controller.storage", rules::CONTROLLER_DISK);
     }
 }
 
@@ -127,11 +114,11 @@ mod tests {
             "clusterName: b, brokers: {groups: 2, namePrefix: x, storage: {class: fast, size: 10Gi}}",
         );
         let fields: Vec<_> = found.iter().filter_map(|p| p.split(':').next()).collect();
-        assert_eq!(fields, ["spec.clusterName", "spec.brokers.namePrefix"]);
+        assert_eq!(fields, ["spec.clusterName", "spec.brokers.namePrefix",]);
     }
 
     #[test]
-    fn controllers_come_and_go_and_keep_their_disks() {
+    fn controllers_come_and_go_and_change_their_volumes() {
         let three = "controller: {replicas: 3}";
         for (old, new) in [
             ("", three),
@@ -141,8 +128,7 @@ mod tests {
         ] {
             assert!(problems(old, new).is_empty());
         }
-        let found = problems(three, "controller: {storage: {size: 2Gi}}");
-        assert!(found.len() == 1 && found[0].contains("storage is immutable"));
+        assert!(problems(three, "controller: {storage: {size: 2Gi}}").is_empty());
     }
 
     #[test]

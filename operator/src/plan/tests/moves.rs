@@ -270,10 +270,19 @@ fn without_room_a_requested_replacement_goes_on_if_enough_others_are_in_sync() {
 }
 
 #[test]
-fn a_size_that_is_too_small_changes_nothing() {
+fn a_size_that_is_too_small_and_a_missing_class_change_nothing() {
+    let mut classless = Run::of(PAIR).edit(FAST);
+    classless.group().set.as_mut().unwrap().class_problem = Some("no such class".to_owned());
+    classless.waits_for(1, "no such class");
     let mut small = Run::of(PAIR).edit("size: 5Gi");
     small.waits_for(10, "at least 5900Mi");
-    assert!(!small.steps.iter().any(Step::is_disruptive));
+    assert!(
+        !small
+            .steps
+            .iter()
+            .chain(&classless.steps)
+            .any(Step::is_disruptive)
+    );
     small.edit("size: 5900Mi").finish();
 }
 

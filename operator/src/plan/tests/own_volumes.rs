@@ -1,4 +1,4 @@
-//! Controllers and NameServers on lost nodes.
+//! Controllers and NameServers with other volumes, and on lost nodes.
 
 use super::*;
 use crate::observe::{Answer, LostNode, VolumePhase, VolumeSeen};
@@ -40,6 +40,41 @@ fn replaced(steps: &[Step]) -> Vec<&str> {
         _ => None,
     });
     pods.collect()
+}
+
+#[test]
+fn volumes_grow_in_place_and_move_one_at_a_time_unless_a_server_is_alone() {
+    for (replicas, storage, moved) in [
+        (3, "size: 4Gi", 0),
+        (3, "size: 1Gi", 6),
+        (3, "class: fast", 6),
+        (1, "class: fast", 0),
+    ] {
+        let (mut world, _) = running(&spec(replicas, "size: 2Gi"));
+        let (desired, mut steps) = (desired(&spec(replicas, storage)), Vec::new());
+        for _ in 0..40 {
+            settle(&mut world, &desired);
+            for step in plan(&world.observed, &desired, world.now).steps {
+                world.apply(&step, &desired);
+                steps.push(step);
+            }
+        }
+        assert_eq!(replaced(&steps).len(), moved, "{storage}");
+        assert_eq!(steps.contains(&Step::RefillNameServers), moved > 0);
+        let last = plan(&world.observed, &desired, world.now);
+        if replicas == 1 {
+            assert!(last.waits[1].reason.contains("run three controllers"));
+            continue;
+        }
+        assert!(last.is_idle(), "{last:?}");
+        let wanted = &desired.controllers.storage;
+        for volume in &world.observed.cluster.volumes {
+            assert_eq!(
+                (&volume.class, volume.requested),
+                (&wanted.class, wanted.bytes)
+            );
+        }
+    }
 }
 
 #[test]

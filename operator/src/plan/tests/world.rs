@@ -145,8 +145,16 @@ impl World {
         let none = Storage::default();
         let (replicas, storage, drain) = match component {
             Component::Shared => (0, &none, false),
-            Component::NameServers => (desired.name_servers.replicas, &none, false),
-            Component::Controllers => (desired.controllers.replicas, &none, false),
+            Component::NameServers => (
+                desired.name_servers.replicas,
+                &desired.name_servers.storage,
+                false,
+            ),
+            Component::Controllers => (
+                desired.controllers.replicas,
+                &desired.controllers.storage,
+                false,
+            ),
             Component::Proxies => (desired.proxies, &none, false),
             Component::Group(index) => match desired.groups.get(&index) {
                 Some(wanted) if desired.hibernated => (0, &wanted.storage, false),
@@ -580,14 +588,12 @@ impl World {
                 }
             }
             Step::PushControllerConfig { .. } | Step::Unregister { .. } => {}
-            Step::DeleteOwnVolume { uid, .. } => {
-                let volumes = &mut self.observed.cluster.volumes;
-                volumes.retain(|volume| volume.uid != *uid);
-            }
-            Step::GrowVolume { .. }
+            Step::DeleteOwnVolume { .. }
+            | Step::GrowVolume { .. }
             | Step::RecreateSet { .. }
             | Step::SetTemporary { .. }
-            | Step::ReplaceServer { .. } => self.apply_to_claims(step),
+            | Step::ReplaceServer { .. }
+            | Step::RefillNameServers => self.apply_to_claims(step),
             Step::ReplaceVolume { .. } | Step::DeleteVolume { .. } => {
                 self.apply_to_disks(step);
             }

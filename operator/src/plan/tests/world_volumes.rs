@@ -47,17 +47,23 @@ impl World {
                 }
             }
             Step::ReplaceServer {
-                pod: (name, uid), ..
+                component,
+                pod: (name, uid),
+                ..
             } => {
                 pods.retain(|it| it.uid != *uid);
                 seen.cluster.volumes.retain(|it| !it.name.ends_with(name));
+                if *component == Component::NameServers {
+                    seen.name_servers.replaced = Some(uid.clone());
+                }
             }
+            Step::DeleteOwnVolume { uid, .. } => seen.cluster.volumes.retain(|it| it.uid != *uid),
             Step::SetTemporary { group, phase } => {
                 // The world puts in the ordinal when it settles.
                 let temporary = phase.map(|phase| crate::observe::Temporary { ordinal: 0, phase });
                 seen.groups.get_mut(group).unwrap().temporary = temporary;
             }
-            _ => {}
+            _ => seen.name_servers.replaced = None,
         }
     }
 }

@@ -154,7 +154,12 @@ impl<'a> Hands<'a> {
                 self.replace_volume((*group, *ordinal), claim.as_ref(), pod.as_ref())
                     .await
             }
-            Step::ReplaceServer { pod, .. } => self.replace_server(pod).await,
+            Step::ReplaceServer {
+                component,
+                claim,
+                pod,
+            } => Box::pin(self.replace_server(*component, claim.as_ref(), pod)).await,
+            Step::RefillNameServers => self.refill_name_servers(None).await,
             Step::SetTemporary { group, phase } => self.set_temporary(*group, *phase).await,
             Step::MarkDrained { group } => self.mark_drained(*group).await,
             Step::StopGroup { group, uid } => {

@@ -125,8 +125,9 @@ impl<'a> Parts<'a> {
                 objects.retain(|object| self.is_served(object.kind));
                 return whole(objects, owner);
             }
-            Component::NameServers => return whole(build.name_server_objects(&owner), owner),
-            Component::Controllers => return whole(build.controller_objects(&owner), owner),
+            Component::NameServers | Component::Controllers => {
+                return whole(self.server_objects(component, &owner), owner);
+            }
             Component::Proxies => {
                 return whole(build.proxy_objects(&owner), owner);
             }
@@ -174,6 +175,25 @@ impl<'a> Parts<'a> {
             Component::Controllers => names.controller(),
             _ => names.name_server(),
         }
+    }
+
+    /// A StatefulSet keeps its claim template until it is recreated.
+    fn server_objects(self, component: Component, owner: &OwnerReference) -> Vec<Object> {
+        let set = self.stateful_set(&self.set_name(component));
+        let (claim, cluster) = (
+            set.and_then(|set| claim_template(&set)),
+            &mut self.cluster.clone(),
+        );
+        let (site, replicas) = (self.build().site, ha_keys::controllers(&cluster.spec));
+        if component == Component::NameServers {
+            cluster.spec.name_server.storage = claim.or(cluster.spec.name_server.storage.take());
+            return Build { cluster, site }.name_server_objects(owner);
+        }
+        if let Some(claim) = claim {
+            let spec = cluster.spec.controller.get_or_insert_default();
+            (spec.storage, spec.replicas) = (claim, replicas);
+        }
+        Build { cluster, site }.controller_objects(owner)
     }
 
     /// The extra member of a group that moves.
@@ -225,9 +245,13 @@ impl<'a> Parts<'a> {
         let ruled = status.filter(|status| status.epoch > 0);
         let set = self.stateful_set(&build.names().group(index));
         let running = set.and_then(|set| set.spec.as_ref()?.replicas);
-        let phase = self.temporary(index).map(|it| it.phase);
-        let extra = i32::from(phase == Some(TemporaryPhase::Needed));
-        let (wanted, running) = (build.members() + extra, running.unwrap_or_default());
+        let has_extra = self
+            .temporary(index)
+            .is_some_and(|it| it.phase == TemporaryPhase::Needed);
+        let (wanted, running) = (
+            build.members() + i32::from(has_extra),
+            running.unwrap_or_default(),
+        );
         let master = ruled.and_then(|status| match status.newest_master() {
             // Also while nobody is master: no member goes for that.
             Some(pod) => ordinal_of(pod),

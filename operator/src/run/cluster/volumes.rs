@@ -2,13 +2,15 @@
 //!
 //! **Invariant:** whatever must outlive a deletion is written before it, so each step can be cut off and repeated.
 
+use super::addresses::named;
 use super::execute::{Hands, StepError};
-use crate::build::Kind;
+use crate::build::{HTTP_PORT_NAME, Kind};
 use crate::observe::{TemporaryPhase, VolumeSeen};
 use crate::plan::{Component, moves};
+use crate::run::observe::page;
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::api::{Api, Patch, PatchParams, PropagationPolicy};
-use rmq_operator_api::keys::{ANNOTATION_MADE_FOR, ANNOTATION_TEMPORARY};
+use rmq_operator_api::keys::{ANNOTATION_MADE_FOR, ANNOTATION_REPLACED_POD, ANNOTATION_TEMPORARY};
 use serde_json::json;
 
 /// The name and the UID of an object.
@@ -101,10 +103,55 @@ impl Hands<'_> {
         Ok(())
     }
 
-    pub(super) async fn replace_server(&self, pod: &Named) -> Done {
-        let name = format!("data-{}", pod.0);
-        let volume = self.observed.volumes().find(|it| it.name == name);
-        let claim = volume.map(|it| (name, it.uid.clone()));
-        self.discard(claim.as_ref(), Some(pod), true).await
+    pub(super) async fn replace_server(
+        &self,
+        component: Component,
+        claim: Option<&Named>,
+        pod: &Named,
+    ) -> Done {
+        let (name, uid) = pod;
+        let mut all = self
+            .observed
+            .controllers
+            .pods
+            .iter()
+            .chain(&self.observed.name_servers.pods);
+        let seen = all.find(|it| it.uid == *uid);
+        if component == Component::NameServers {
+            self.refill_name_servers(Some(uid.clone())).await?;
+        } else if seen.is_some_and(|it| it.ready) {
+            // The controller that was replaced last is ready before it has caught up.
+            let page = self
+                .parts
+                .pod(name)
+                .and_then(|it| named(&it, HTTP_PORT_NAME));
+            if !page::risks(&page.map_err(StepError::NotThere)?)
+                .await
+                .is_empty()
+            {
+                return Err(StepError::NotThere(format!(
+                    "the other controllers cannot do without {name} yet"
+                )));
+            }
+        }
+        self.discard(
+            claim,
+            Some(pod),
+            seen.is_some_and(|it| it.lost_node.is_some()),
+        )
+        .await
+    }
+
+    /// Shares the KV entries, and records the pod after whose replacement that is due again.
+    pub(super) async fn refill_name_servers(&self, replaced: Option<String>) -> Done {
+        let views = self.observed.name_servers.views.iter();
+        let running = views.filter(|(_, view)| view.known().is_some());
+        let addresses: Vec<String> = running
+            .flat_map(|(name, _)| self.parts.name_server_address(name))
+            .collect();
+        self.admin().share_kv(&addresses).await?;
+        let service = self.parts.build().names().name_server();
+        self.annotate(Kind::Service, &service, ANNOTATION_REPLACED_POD, replaced)
+            .await
     }
 }

@@ -9,7 +9,7 @@ pub(super) mod backlog;
 pub(super) mod lost_node;
 pub(super) mod migration;
 mod outside;
-mod page;
+pub(super) mod page;
 mod placement;
 pub(super) mod readers;
 mod refused;
@@ -21,7 +21,7 @@ use crate::build::labels::Component as BuildComponent;
 use crate::ha_keys;
 use crate::observe::{
     Answer, ArchiveSeen, ClusterSeen, ControllersSeen, GroupSeen, MigrationSeen, NameServersSeen,
-    Observed, PodSeen, ProxiesSeen, SecuritySeen, SetSeen, StuckReason, VolumeSeen,
+    Observed, PodSeen, ProxiesSeen, SecuritySeen, SetSeen, Storage, StuckReason, VolumeSeen,
 };
 use crate::plan::Component;
 use crate::run::cluster::addresses::{broker_address, named};
@@ -38,7 +38,8 @@ use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::{
-    ANNOTATION_CORDON, ANNOTATION_DRAINED, FINALIZER_CLUSTER, LABEL_COMPONENT, LABEL_GROUP,
+    ANNOTATION_CORDON, ANNOTATION_DRAINED, ANNOTATION_REPLACED_POD, FINALIZER_CLUSTER,
+    LABEL_COMPONENT, LABEL_GROUP,
 };
 use rmq_operator_api::{AdvertisedFrom, BrokerGroup, ByteQuantity, ControllerStorageSpec};
 use rmq_types::{BrokerName, Clock as _, SystemClock, Timestamp};
@@ -55,7 +56,7 @@ const ASK_EVENTS_AFTER_MILLIS: i64 = 20_000;
 const EVENTS_MAX: u32 = 200;
 
 /// Objects of one cluster that are looked at more than once.
-pub(super) struct Sight {
+struct Sight {
     now: Timestamp,
     pods: Vec<Arc<Pod>>,
     sets: Vec<Arc<StatefulSet>>,
@@ -72,7 +73,7 @@ pub(crate) async fn look(parts: Parts<'_>) -> Observed {
 }
 
 impl Sight {
-    pub(super) fn of(parts: Parts<'_>) -> Self {
+    fn of(parts: Parts<'_>) -> Self {
         let (namespace, name) = (parts.namespace(), parts.cluster.name_any());
         let stores = &parts.context.stores;
         Self {
@@ -85,12 +86,31 @@ impl Sight {
     }
 }
 
+/// The StatefulSets, pods and volumes of a cluster. No server is asked.
+pub(crate) async fn volumes(parts: Parts<'_>) -> Observed {
+    workloads(parts, &Sight::of(parts)).await
+}
+
+async fn workloads(parts: Parts<'_>, sight: &Sight) -> Observed {
+    let mut seen = Observed::default();
+    for index in indexes(parts, sight) {
+        seen.groups.insert(index, group(parts, sight, index).await);
+    }
+    seen.cluster = shared(parts, sight);
+    seen.name_servers.set = set(parts, sight, Component::NameServers).await;
+    seen.name_servers.pods = pods(parts, sight, (BuildComponent::NameServer, None)).await;
+    let service = parts.service(&parts.build().names().name_server());
+    seen.name_servers.replaced =
+        service.and_then(|it| it.annotations().get(ANNOTATION_REPLACED_POD).cloned());
+    seen.controllers.set = set(parts, sight, Component::Controllers).await;
+    seen.controllers.pods = pods(parts, sight, (BuildComponent::Controller, None)).await;
+    seen
+}
+
 async fn seen(parts: Parts<'_>) -> Observed {
     let (context, cluster, sight) = (parts.context, parts.cluster, Sight::of(parts));
-    let mut groups = BTreeMap::new();
-    for index in indexes(parts, &sight) {
-        groups.insert(index, group(parts, &sight, index).await);
-    }
+    let found = Box::pin(workloads(parts, &sight)).await;
+    let mut groups = found.groups;
     let (controllers, names) = (controllers_to_ask(parts), names_of(&groups));
     let addresses = parts.build().names().name_server_addresses();
     let admin = parts.identified_admin().await;
@@ -127,21 +147,19 @@ async fn seen(parts: Parts<'_>) -> Observed {
     backlog::add(parts, &admin, &asked, &mut groups).await;
     Observed {
         fresh: true,
-        cluster: shared(parts, &sight),
+        cluster: found.cluster,
         name_servers: NameServersSeen {
             objects: parts.state(Component::NameServers, false, &sight.made),
-            set: set(&sight, &parts.build().names().name_server()),
-            pods: pods(parts, &sight, (BuildComponent::NameServer, None)).await,
             views,
+            ..found.name_servers
         },
         controllers: ControllersSeen {
             objects: parts.state(Component::Controllers, false, &sight.made),
-            set: set(&sight, &parts.build().names().controller()),
-            pods: pods(parts, &sight, (BuildComponent::Controller, None)).await,
             views: ruled.views,
             members: ruled.members,
             term: ruled.term,
             config: ruled.config,
+            ..found.controllers
         },
         proxies: proxies(parts, &sight).await,
         security: SecuritySeen::default(),
@@ -228,7 +246,7 @@ fn indexes(parts: Parts<'_>, sight: &Sight) -> BTreeSet<i32> {
     found
 }
 
-pub(super) async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
+async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
     let names = parts.build().names();
     let object = parts.group(index);
     let status = object.as_ref().and_then(|group| group.status.clone());
@@ -236,8 +254,7 @@ pub(super) async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupS
     let drained = index >= parts.cluster.spec.brokers.groups;
     let label = index.to_string();
     let is_of = |labels: &BTreeMap<String, String>| labels.get(LABEL_GROUP) == Some(&label);
-    let name = names.group(index);
-    let set = set(sight, &name);
+    let set = set(parts, sight, Component::Group(index)).await;
     let (mut volumes, mut older_disks) = (BTreeMap::new(), false);
     for claim in sight.claims.iter().filter(|claim| is_of(claim.labels())) {
         let is_drained = claim
@@ -284,21 +301,39 @@ fn is_older(claim: &PersistentVolumeClaim, group: Option<&BrokerGroup>) -> bool 
     group.is_none_or(|group| claim.creation_timestamp() < group.creation_timestamp())
 }
 
-fn set(sight: &Sight, name: &str) -> Option<SetSeen> {
+async fn set(parts: Parts<'_>, sight: &Sight, component: Component) -> Option<SetSeen> {
+    let name = parts.set_name(component);
     let set = sight.sets.iter().find(|set| set.name_any() == name)?;
     let (spec, status) = (set.spec.as_ref(), set.status.as_ref());
     // Until its controller has seen the newest template, the revision is that of an older one.
     let current = status.is_some_and(|s| s.observed_generation >= set.metadata.generation);
+    let storage = claim_template(set).map(Storage::from).unwrap_or_default();
     Some(SetSeen {
         uid: set.uid().unwrap_or_default(),
         replicas: spec.and_then(|spec| spec.replicas).unwrap_or(1),
         update_revision: status
             .filter(|_| current)
             .and_then(|status| status.update_revision.clone()),
-        storage: claim_template(set).map(Into::into).unwrap_or_default(),
+        class_problem: Box::pin(class_problem(parts, component, &storage)).await,
+        storage,
         deleting: set.metadata.deletion_timestamp.is_some(),
         refused: None,
     })
+}
+
+/// Asked only while the manifest names another class than the claim template `has`.
+async fn class_problem(parts: Parts<'_>, component: Component, has: &Storage) -> Option<String> {
+    let spec = &parts.cluster.spec;
+    let wanted = match component {
+        Component::Group(_) => &spec.brokers.storage.class,
+        Component::Controllers => &spec.controller.as_ref()?.storage.class,
+        _ => &spec.name_server.storage.as_ref()?.class,
+    };
+    let class = wanted.as_ref().filter(|_| *wanted != has.class)?;
+    let api: Api<StorageClass> = Api::all(parts.context.client.clone());
+    let is_missing = matches!(timeout(DEADLINE, api.get_opt(class)).await, Ok(Ok(None)));
+    is_missing
+        .then(|| format!("StorageClass {class} does not exist: create it, or revert the edit"))
 }
 
 pub(super) fn claim_template(set: &StatefulSet) -> Option<ControllerStorageSpec> {
@@ -351,7 +386,8 @@ async fn pods(
         if let Some(node) = lost_node::of(&found, nodes, volume_node.as_ref()) {
             found.lose_node(node);
         }
-        found.stranded = Box::pin(stranded::judge(parts, pod, group)).await == Some(true);
+        found.stranded =
+            Box::pin(stranded::judge(parts, pod, (component, group))).await == Some(true);
         found.zone = placement::zone(parts, pod);
         found.listener_addresses = placement::listener_addresses(parts, pod);
         seen.push(found);

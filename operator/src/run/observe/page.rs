@@ -11,7 +11,7 @@ const DEADLINE: Duration = Duration::from_secs(2);
 const PATH: &str = "/restart-safety";
 
 /// Why the broker whose endpoint is at `address` should not be restarted now.
-pub(super) async fn risks(address: &str) -> Vec<Risk> {
+pub(crate) async fn risks(address: &str) -> Vec<Risk> {
     let options = GetOptions {
         timeout: DEADLINE,
         ..GetOptions::default()

@@ -4,6 +4,7 @@
 //! or whose node an edit has excluded.
 
 use super::lost_node::{only_node_of, volume_terms};
+use crate::build::labels::Component;
 use crate::run::cluster::objects::Parts;
 use k8s_openapi::api::core::v1::{Affinity, Node, NodeSelectorRequirement, NodeSelectorTerm, Pod};
 use kube::ResourceExt as _;
@@ -11,12 +12,19 @@ use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::LABEL_ZONE;
 
 /// None if there is nothing to judge.
-pub(super) async fn judge(parts: Parts<'_>, pod: &Pod, group: Option<i32>) -> Option<bool> {
+pub(super) async fn judge(
+    parts: Parts<'_>,
+    pod: &Pod,
+    (component, group): (Component, Option<i32>),
+) -> Option<bool> {
     let (spec, stores) = (&parts.cluster.spec, &parts.context.stores);
-    let template = spec.brokers.pod_template.as_deref();
-    let own = spec.brokers.group_override(group?);
+    let template = match component {
+        Component::Broker => spec.brokers.pod_template.as_deref(),
+        Component::Controller => spec.controller.as_ref()?.pod_template.as_deref(),
+        _ => spec.name_server.pod_template.as_deref(),
+    };
     let mut labels = template.map_or_else(Default::default, |it| it.node_selector.clone());
-    if let Some(zone) = own.and_then(|it| it.zone.clone()) {
+    if let Some(zone) = group.and_then(|index| spec.brokers.group_override(index)?.zone.clone()) {
         labels.entry(LABEL_ZONE.to_owned()).or_insert(zone);
     }
     let terms = required(template.and_then(|it| it.affinity.as_ref()));

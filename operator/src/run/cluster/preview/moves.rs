@@ -5,15 +5,26 @@
 use super::Preview;
 use crate::ha_keys;
 use crate::observe::SyncStateSeen;
-use crate::plan::moves;
+use crate::plan::{Component, Servers, moves};
 use crate::run::cluster::{desired, objects::Parts};
 use crate::run::observe;
 use crate::status::sized;
 
 pub(super) async fn add(parts: Parts<'_>, preview: &mut Preview) {
-    let (sight, desired) = (observe::Sight::of(parts), desired(parts));
+    let (mut observed, desired) = (Box::pin(observe::volumes(parts)).await, desired(parts));
+    for component in [Component::NameServers, Component::Controllers] {
+        let Some(servers) = Servers::of(&observed, &desired, component) else {
+            continue;
+        };
+        for pod in servers.pods.iter().filter(|pod| servers.is_misplaced(pod)) {
+            let outcome = servers
+                .refusal(pod)
+                .map_or_else(|| Ok("to a new volume".to_owned()), Err);
+            preview.moves.push((pod.name.clone(), outcome));
+        }
+    }
     for (index, wanted) in &desired.groups {
-        let seen = &mut observe::group(parts, &sight, *index).await;
+        let seen = observed.groups.entry(*index).or_default();
         seen.sync = (ha_keys::controllers(&parts.cluster.spec) > 0).then(SyncStateSeen::default);
         let status = parts.group(*index).and_then(|it| it.status);
         let members = status.unwrap_or_default().members.into_iter();

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
 /// For a JVM that ends before the second compiler has earned what it costs.
-const QUICK: &str = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1";
+pub(crate) const QUICK: &str = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1";
 
 /// The class path of a project with its tests, which are compiled.
 pub(crate) fn classpath(project: &Path, options: &[&str]) -> anyhow::Result<String> {

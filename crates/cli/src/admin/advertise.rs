@@ -23,7 +23,9 @@ pub(super) struct AdvertiseArgs {
 fn mapping(text: &str) -> Result<(u16, HostPort), &'static str> {
     let (port, address) = text.split_once('=').unwrap_or_default();
     let parsed = port.parse().ok().zip(HostPort::parse(address).ok());
-    parsed.ok_or("expected a port and an address, such as 10911=127.0.0.1:32768")
+    let parsed =
+        parsed.filter(|_| !address.starts_with("0.0.0.0:") && !address.starts_with("[::]:"));
+    parsed.ok_or("expected a port and a specific address, such as 10911=127.0.0.1:32768")
 }
 
 pub(super) async fn run(
@@ -61,7 +63,7 @@ async fn advertised(admin: &AdminClient) -> anyhow::Result<Vec<String>> {
         .cluster_info_at(&format!("127.0.0.1:{HOST_LISTENER_PORT}"))
         .await;
     let info = info
-        .context("cannot read the host's routes (run this in the container of `up --container`)")?;
+        .context("cannot read the host's routes (this needs the container of `up --container`, and --tls-ca if TLS is required)")?;
     let groups = info.broker_addr_table.values();
     let members = groups.flat_map(|group| group.broker_addrs.values());
     Ok(members.cloned().collect())
@@ -75,7 +77,13 @@ mod tests {
     fn a_mapping_is_one_port_and_one_address() {
         let (port, address) = mapping("10911=localhost:7").unwrap();
         assert_eq!((port, address.as_str()), (10911, "localhost:7"));
-        for wrong in ["a:7", "10911=7", "x=a:7", "10911=a:7;other=b:8"] {
+        for wrong in [
+            "a:7",
+            "1=0.0.0.0:7",
+            "10911=7",
+            "x=a:7",
+            "10911=a:7;other=b:8",
+        ] {
             assert!(mapping(wrong).is_err(), "{wrong}");
         }
     }

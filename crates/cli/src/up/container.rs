@@ -7,6 +7,7 @@ use axum::{Router, http::StatusCode, routing::get};
 use rmq_http::{GetOptions, ServeOptions};
 use rmq_operator::local::LocalCluster;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _};
+use std::path::PathBuf;
 use tokio::{net::TcpListener, task::JoinSet};
 
 const HEALTH_PORT: u16 = 5556;
@@ -22,13 +23,28 @@ pub(super) fn address() -> Option<IpAddr> {
     ip
 }
 
+/// Undoes `admin advertise`, because an earlier run's mapped port may now lead to another container.
+pub(super) fn forget_advertised(stores: &[PathBuf]) -> std::io::Result<()> {
+    for store in stores {
+        let path = store
+            .join("config")
+            .join(rmq_broker::config::OVERRIDES_FILE);
+        if let Some(text) = rmq_files::if_present(std::fs::read_to_string(&path))? {
+            // The line stays as a comment, since a broker takes an empty file for a damaged one.
+            let text = format!("\n{text}").replace("\nadvertisedListeners=", "\n# ");
+            rmq_files::replace(&path, text.trim_start().as_bytes())?;
+        }
+    }
+    Ok(())
+}
+
 /// Serves `/readyz` until the tasks are dropped.
-pub(super) fn serve_health(cluster: &LocalCluster, tasks: &mut JoinSet<()>) {
+pub(super) fn serve_health(cluster: &LocalCluster, is_applied: bool, tasks: &mut JoinSet<()>) {
     let states = cluster.states().into_iter();
     let servers: Vec<_> = states
         .filter_map(|(plan, state)| Some((plan.name.clone(), state.health?)))
         .collect();
-    let router = Router::new().route("/readyz", get(move || check(servers.clone())));
+    let router = Router::new().route("/readyz", get(move || check(servers.clone(), is_applied)));
     match rmq_net::listen((Ipv4Addr::UNSPECIFIED, HEALTH_PORT).into())
         .and_then(TcpListener::from_std)
     {
@@ -39,7 +55,11 @@ pub(super) fn serve_health(cluster: &LocalCluster, tasks: &mut JoinSet<()>) {
     }
 }
 
-async fn check(servers: Vec<(String, SocketAddr)>) -> (StatusCode, String) {
+async fn check(servers: Vec<(String, SocketAddr)>, is_applied: bool) -> (StatusCode, String) {
+    if !is_applied {
+        let why = "a part of the manifest was not applied; see the container's log";
+        return (StatusCode::SERVICE_UNAVAILABLE, why.to_owned());
+    }
     for (name, health) in servers {
         let url = format!("http://{health}/readyz");
         let answer = rmq_http::get(&url, &GetOptions::default()).await;

@@ -25,8 +25,8 @@ use manifest::Objects;
 use rmq_admin::ArchiveView;
 use rmq_operator::local::plan::default_data_dir;
 use rmq_operator::local::{
-    ClaimError, LocalCluster, LocalPlan, Obstacle, Placement, PortChoice, PortProblem, Report, Row,
-    RunOptions, StartError, TakenPort, Views, plan,
+    ClaimError, LocalCluster, LocalPlan, Obstacle, Placement, PortChoice, PortProblem, ProcessPlan,
+    Report, Row, RunOptions, StartError, TakenPort, Views, plan,
 };
 use rmq_operator_api::{AccessControl, BrokerGroupStatus, RocketMQCluster};
 use std::cell::Cell;
@@ -168,12 +168,19 @@ fn claim(
     host: IpAddr,
 ) -> anyhow::Result<LocalCluster> {
     let promotion = args.archive.promotion();
+    let stores: Vec<_> = plan.brokers.iter().map(ProcessPlan::data_dir).collect();
     let mut cluster = LocalCluster::claim(plan, options).map_err(|error| match error {
         StartError::Folder(ClaimError::InUse { owner, .. }) if promotion.is_some() => {
             anyhow::anyhow!("a promotion restarts the standby: stop process {owner} first")
         }
+        StartError::Folder(error) if args.container => anyhow::Error::new(error).context(
+            "a container needs a volume of its own that its user (by default 65532) may write",
+        ),
         error => advised(error, args.ports),
     })?;
+    if args.container {
+        container::forget_advertised(&stores).context("cannot reset the advertised addresses")?;
+    }
     let given = (manifest, &objects.contents);
     let notes = cluster.prepare_archive(&options.data_dir, given, promotion)?;
     cluster.prepare_migration(&options.data_dir, given)?;
@@ -229,13 +236,13 @@ async fn serve(
         },
         result = Box::pin(bring_up(&mut cluster, objects, options, args, &stands_by)) => result.map(|()| true),
     };
-    let mut console = None;
+    let (mut console, mut is_applied) = (None, true);
     let outcome = match is_ready {
         Ok(true) => {
             Box::pin(archive::await_window(&cluster)).await;
-            apply(&cluster, objects).await;
-            apply_users(&cluster, objects, None).await;
-            Box::pin(apply_user_quotas(&cluster, objects)).await;
+            is_applied &= apply(&cluster, objects).await;
+            is_applied &= apply_users(&cluster, objects, None).await;
+            is_applied &= Box::pin(apply_user_quotas(&cluster, objects)).await;
             console = Box::pin(console::start(&cluster, access, options, args)).await;
             let report = console.as_ref().map(ConsoleReport::of);
             show(&cluster, report, options, output).await
@@ -245,7 +252,10 @@ async fn serve(
     if outcome.is_ok() && !stands_by.get() {
         let mut tasks = tokio::task::JoinSet::new();
         if args.container {
-            container::serve_health(&cluster, &mut tasks);
+            say!(
+                "note: for clients on the host, publish 19876 (not 9876) as the NameServer, each broker's port, and 8081"
+            );
+            container::serve_health(&cluster, is_applied, &mut tasks);
         }
         tokio::select! {
             biased;
@@ -271,8 +281,8 @@ async fn serve(
     outcome
 }
 
-/// An object that cannot be applied is reported, and the cluster runs without it.
-async fn apply(cluster: &LocalCluster, objects: &Objects) {
+/// An object that cannot be applied is reported, and the cluster runs without it. Returns whether all were applied.
+async fn apply(cluster: &LocalCluster, objects: &Objects) -> bool {
     let applied = cluster
         .apply_objects(&objects.topics, &objects.consumer_groups)
         .await;
@@ -290,47 +300,50 @@ async fn apply(cluster: &LocalCluster, objects: &Objects) {
             say!("applied ConsumerGroup {}", group.group_name());
         }
     }
+    warn(&failures)
+}
+
+/// Prints the failures, and returns whether there are none.
+fn warn(failures: &[String]) -> bool {
     for failure in failures {
         say!("warning: {failure}");
     }
+    failures.is_empty()
 }
 
 /// Applies the users to one master or to all, and says where clients find what they need to connect.
-async fn apply_users(cluster: &LocalCluster, objects: &Objects, master: Option<&str>) {
+async fn apply_users(cluster: &LocalCluster, objects: &Objects, master: Option<&str>) -> bool {
     let Some(security) = cluster.security() else {
-        return;
+        return true;
     };
     say!("TLS clients should trust {}", security.ca_path().display());
     if objects.users.is_empty() {
-        return;
+        return true;
     }
     let masters = match master {
         Some(master) => vec![master.to_owned()],
         None => match Box::pin(cluster.master_addresses()).await {
             Ok(masters) => masters,
-            Err(why) => {
-                say!("warning: cannot apply the users: {why}");
-                return;
-            }
+            Err(why) => return warn(&[format!("cannot apply the users: {why}")]),
         },
     };
+    let mut failures = Vec::new();
     for user in &objects.users {
         let (name, path) = (user.username(), security.password_path(user));
         match Box::pin(cluster.apply_user(security, (user, &objects.acl_policies), &masters)).await
         {
             Ok(()) => say!("applied User {name}; its password is in {}", path.display()),
-            Err(why) => say!("warning: cannot apply User {name}: {why}"),
+            Err(why) => failures.push(format!("cannot apply User {name}: {why}")),
         }
     }
+    warn(&failures)
 }
 
-async fn apply_user_quotas(cluster: &LocalCluster, objects: &Objects) {
+async fn apply_user_quotas(cluster: &LocalCluster, objects: &Objects) -> bool {
     let default = objects.default_user_quota.as_deref();
     let applied = cluster.apply_user_quotas(default, &objects.users).await;
     let failed = |error| vec![format!("the quotas of users were not applied: {error}")];
-    for failure in applied.unwrap_or_else(failed) {
-        say!("warning: {failure}");
-    }
+    warn(&applied.unwrap_or_else(failed))
 }
 
 /// What to do about it, besides what is wrong.

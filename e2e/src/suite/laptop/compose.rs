@@ -29,9 +29,7 @@ pub(super) fn check(image: &str) -> anyhow::Result<()> {
         scratch: scratch.path(),
     };
     project.compose("up --wait")?;
-    // A Linux host also reaches the container's own address, which Docker Desktop's does not.
-    let route = rocketmq("admin topic route orders")?;
-    ensure!(route.contains("127.0.0.1:10911"), "{route}");
+    routes_to_published_port()?;
     rocketmq("health http://127.0.0.1:8090/")?;
     let log = project.compose("logs")?;
     ensure!(log.contains("warning: listening beyond loopback"), "{log}");
@@ -42,13 +40,23 @@ pub(super) fn check(image: &str) -> anyhow::Result<()> {
         }
     }
     project.compose("exec -T rocketmq rocketmq admin send orders kept")?;
+    // The next container must not advertise this one's port.
+    project.compose("exec -T rocketmq rocketmq admin advertise 10911=localhost:10911")?;
     project.compose("stop")?;
     let code = project.compose("ps --all --format {{.ExitCode}}")?;
     ensure!(code.trim() == "0", "it stopped with the code {code}");
     project.compose("down")?;
     project.compose("up --wait")?;
+    routes_to_published_port()?;
     let read = rocketmq("admin consume orders --from first --no-follow")?;
     ensure!(read.contains("kept"), "a new container has only: {read}");
+    Ok(())
+}
+
+/// A Linux host also reaches the container's own address, which Docker Desktop's does not.
+fn routes_to_published_port() -> anyhow::Result<()> {
+    let route = rocketmq("admin topic route orders")?;
+    ensure!(route.contains("127.0.0.1:10911"), "{route}");
     Ok(())
 }
 

@@ -9,15 +9,21 @@ use super::table::names;
 use super::{Case, Chosen, NotHere};
 use crate::cluster::project_root;
 use crate::kubernetes::program::Image;
-use crate::maven;
-use crate::process::output;
+use crate::maven::{self, QUICK};
+use crate::poll::until_done;
+use crate::process::{Process, output};
 use crate::tutorial::Tutorial;
 use std::process::Command;
+use std::time::Duration;
 
 /// A test, which gets the name of the image.
 type Recipe = fn(&str) -> anyhow::Result<()>;
 
-const RECIPES: [(&str, Recipe); 3] = [
+const RECIPES: [(&str, Recipe); 4] = [
+    (
+        "a container whose recipe has a refused topic is not healthy",
+        refused_topic,
+    ),
     (
         "the Compose recipe serves the host and other containers, and keeps its data",
         compose::check,
@@ -86,7 +92,29 @@ fn tutorial(page: &str) -> anyhow::Result<()> {
     // Maven can download nothing in there.
     maven::classpath(&project_root().join("examples/clients/java-remoting"), &[])?;
     let tutorial = Tutorial::read(page, "\n## 1. ")?;
-    tutorial.check(&mut tutorial.shell(&alone))
+    tutorial.check(tutorial.shell(&alone).env("JAVA_TOOL_OPTIONS", QUICK))
+}
+
+fn refused_topic(image: &str) -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let [manifest, log] = ["orders.yaml", "up.log"].map(|file| folder.path().join(file));
+    let example = std::fs::read_to_string(project_root().join("examples/orders.yaml"))?;
+    // So long a retention needs an archive.
+    std::fs::write(&manifest, format!("{example}  retention: 30d\n"))?;
+    let name = format!("rmq-refused-{}", std::process::id());
+    let mut run = Command::new("docker");
+    run.args(["run", "--rm", "-i", "--name", &name, image])
+        .args(["up", "--container", "-"]);
+    let _up = Process::start_with_input("up", run, &log, std::fs::File::open(manifest)?.into())?;
+    until_done(Duration::from_mins(1), "the check names the cause", || {
+        let check = ["rocketmq", "health", "http://127.0.0.1:5556/readyz"];
+        let said = format!(
+            "{:?}",
+            output(Command::new("docker").args(["exec", &name]).args(check))
+        );
+        anyhow::ensure!(said.contains("was not applied"), "{said}");
+        Ok(())
+    })
 }
 
 fn testcontainers(image: &str, project: &str, line: &str, passed: &str) -> anyhow::Result<()> {
@@ -95,10 +123,7 @@ fn testcontainers(image: &str, project: &str, line: &str, passed: &str) -> anyho
             .args(line.split(' '))
             .current_dir(project_root().join("examples/testcontainers").join(project))
             .env("ROCKETMQ_IMAGE", image)
-            .env(
-                "JAVA_TOOL_OPTIONS",
-                "-XX:+UseSerialGC -XX:TieredStopAtLevel=1",
-            )
+            .env("JAVA_TOOL_OPTIONS", QUICK)
             // Each of these saves an image from a registry.
             .env("TESTCONTAINERS_RYUK_DISABLED", "true")
             .env("TESTCONTAINERS_CHECKS_DISABLE", "true")

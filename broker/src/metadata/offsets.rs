@@ -34,6 +34,8 @@ const GROUPS_MAX: usize = 1000;
 struct Progress {
     committed: Option<i64>,
     pulled: Option<i64>,
+    /// The lowest offset of a pull since the start.
+    pulled_from: Option<i64>,
     reset: Option<i64>,
 }
 
@@ -205,9 +207,12 @@ impl OffsetTable {
     }
 
     /// Remembers where a group goes on pulling.
-    pub(crate) fn note_pull(&self, topic: &str, group: &str, queue: i32, next: i64) {
+    pub(crate) fn note_pull(&self, topic: &str, group: &str, queue: i32, (from, next): (i64, i64)) {
         if !is_light(topic, queue) {
-            self.lock().progress(topic, group, queue).pulled = Some(next);
+            let mut state = self.lock();
+            let progress = state.progress(topic, group, queue);
+            progress.pulled = Some(next);
+            progress.pulled_from = Some(progress.pulled_from.map_or(from, |it| it.min(from)));
         }
     }
 
@@ -724,7 +729,7 @@ mod tests {
     fn a_deleted_topic_or_group_leaves_no_offset_of_any_kind() {
         let (_folder, table) = table();
         table.commit("t", "g", 0, 1);
-        table.note_pull("t", "g", 0, 2);
+        table.note_pull("t", "g", 0, (0, 2));
         table.commit("u", "g", 0, 1);
         table.remove_topic("t");
         assert!(table.pulled("t", "g", 0).is_none());

@@ -10,6 +10,9 @@ use rmq_protocol::order::{
     OrderStatus, PAUSE_MILLIS, PartProgress, QueueCounts,
 };
 
+/// How long a closed list waits for lite consumers before it opens again.
+const LITE_WAIT_MILLIS: i64 = 300;
+
 pub(super) fn leader(plan: &OrderPlan) -> Option<&str> {
     plan.list.queues.keys().next().map(String::as_str)
 }
@@ -140,8 +143,8 @@ impl Survey {
         all.filter(|(group, _)| self.plan.given_up.get(*group) <= Some(&self.plan.list.version))
     }
 
-    /// The leader's next plan, if it differs. `is_overdue`: sends have waited long enough for lite consumers.
-    pub(super) fn next(&self, is_overdue: bool) -> Option<OrderPlan> {
+    /// The leader's next plan, if it differs. This master has seen the list closed for `closed_millis`.
+    pub(super) fn next(&self, closed_millis: i64) -> Option<OrderPlan> {
         let (mut next, readers) = (self.plan.clone(), self.readers());
         let version = next.list.version;
         if self.silent.is_empty() {
@@ -165,8 +168,11 @@ impl Survey {
                 && self.obstacles().is_empty();
         } else if !is_read {
             // A message came between the last look and the closing, and its reader may never come.
-            next.is_closed = !is_overdue;
-        } else if let Some(wanted) = next.wanted.take_if(|_| self.silent.is_empty()) {
+            next.is_closed = closed_millis < LITE_WAIT_MILLIS;
+        } else if !self.silent.is_empty() {
+            // By then no client has a route that a former master of this group announced and did not replicate.
+            next.is_closed = closed_millis < PAUSE_MILLIS;
+        } else if let Some(wanted) = next.wanted.take() {
             let before = std::mem::replace(&mut next.list.queues, wanted);
             next.former.extend(before.into_keys());
             next.former.retain(|it| !next.list.queues.contains_key(it));
@@ -178,7 +184,8 @@ impl Survey {
     }
 
     pub(super) fn waits_for(&self, name: &str) -> bool {
-        self.plan.former.contains(name) || self.status(0).blockers.iter().any(|it| it.group == name)
+        (self.plan.former.contains(name) && !self.reports.contains_key(name))
+            || self.status(0).blockers.iter().any(|it| it.group == name)
     }
 
     pub(super) fn status(&self, now: i64) -> OrderStatus {
@@ -193,6 +200,7 @@ impl Survey {
         }
         let paused_until = self
             .kept()
+            .filter(|(it, _)| it.writable > 0)
             .map(|(_, it)| it.paused_until)
             .fold(now, i64::max);
         let blocker = |(group, messages)| OrderBlocker { group, messages };

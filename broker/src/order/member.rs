@@ -3,23 +3,28 @@
 //! **Invariant:** the ends of a part are noted while no send is between its check and its append, and are in the log
 //! before any message of the next part.
 
+use std::ops::Range;
+
 use rmq_protocol::{
     body::{PERM_WRITE, TopicConfig},
     lite::is_parent,
-    order::{KeptOrder, OrderPlan, OrderReport},
+    order::{KeptOrder, OrderPlan, OrderReport, PAUSE_MILLIS},
 };
+use rmq_store::{Patience, ReadRequest};
 use rmq_types::system;
 
 use super::{Orders, barrier};
 use crate::{
     pop,
-    shared::{Capability, Failure, Tally, readers::readable_queues},
+    shared::{Capability, Failure, Filter, Tally, readers::readable_queues, session::Found},
 };
 
 /// How long a remoting producer counts after its last send.
 const REMOTING_MILLIS: i64 = 600_000;
 /// Until a master has watched the sends for so long, every connected remoting producer counts.
 const WATCH_MILLIS: i64 = 60_000;
+/// Reads of one queue for one report. The next report goes on from there.
+const SCANS_MAX: usize = 64;
 
 impl Orders {
     /// Takes over the plan that `choose` derives from the stored state. Returns whether that changed anything.
@@ -50,9 +55,6 @@ impl Orders {
             return Ok(false);
         }
         shared.edit_order(topic, |it| it.is_held = own.is_held)?;
-        if own.plan.list.version == 0 {
-            *self.watched_since.lock() = now;
-        }
         if plan.list != own.plan.list {
             tracing::info!(topic, list = ?plan.list, "a new list of queues is in force");
         }
@@ -95,13 +97,14 @@ impl Orders {
             order: config.kept_order.as_deref().cloned(),
             readable: readable_queues(&config).unsigned_abs(),
             writable: config.write_queue_nums.unsigned_abs() * u32::from(perm & PERM_WRITE != 0),
-            has_remoting_producers: self.has_remoting_producers(topic),
             ..OrderReport::default()
         };
         if let Some(order) = &config.kept_order {
             if order.plan.is_closed {
                 drop(shared.writes.ordered.in_progress.write());
             }
+            report.has_remoting_producers = config.write_queue_nums > 0
+                && self.has_remoting_producers(topic, order.plan.list.fixed_at);
             self.add_progress(&config, order, &mut report)?;
         }
         shared.wait_until_kept(term)?;
@@ -120,8 +123,10 @@ impl Orders {
         {
             return Err(Failure::system("its master cannot count its messages yet"));
         }
-        // Nobody can finish a queue that has left the list and is closed to reads.
-        let count = report.readable.max(config.write_queue_nums.unsigned_abs());
+        // Nobody can finish a queue that was drained and closed, but a pause of reads must not lift the barrier.
+        let is_needed =
+            order.plan.is_draining || config.write_queue_nums > 0 || report.readable > 0;
+        let count = config.read_queue_nums.unsigned_abs() * u32::from(is_needed);
         let bounds: Vec<_> = shared.estimate(|queues| {
             let of = |id| (queues.min(topic, id), shared.volume_bounds(topic, id).next);
             (0..count)
@@ -136,8 +141,12 @@ impl Orders {
         report.stranger = barrier::progress(order, |id, end| left(id, 0, end));
         for group in shared.readers_of(topic) {
             let progress = barrier::progress(order, |id, end| {
-                let (_, offset) = (shared.tables.offsets()).reset_pending(topic, &group, id as i32);
-                left(id, offset.unwrap_or(0), end)
+                let offset = (shared.tables.offsets()).offset_or_start(topic, &group, id as i32);
+                let from = offset.unwrap_or(0);
+                match left(id, from, end) {
+                    ..=0 => 0,
+                    _ => left(id, self.first_wanted((topic, &group, id), from..end), end),
+                }
             });
             report.readers.insert(group, progress);
         }
@@ -152,10 +161,50 @@ impl Orders {
         Ok(())
     }
 
-    fn has_remoting_producers(&self, topic: &str) -> bool {
+    /// Skips what the group's filter rejects, which Java's lite pull consumer never commits.
+    fn first_wanted(&self, (topic, group, id): (&str, &str, u32), unread: Range<i64>) -> i64 {
+        let (shared, key) = (&self.shared, (topic.to_owned(), group.to_owned(), id));
+        let known = self.rejected.lock().get(&key).cloned();
+        let mut offset = known
+            .filter(|it| it.contains(&unread.start))
+            .map_or(unread.start, |it| it.end);
+        let Found::Yes(asked) = shared.sessions.consumers().subscription(group, topic) else {
+            return offset;
+        };
+        let filter = match shared.filter(&asked.expression_type, &asked.sub_string) {
+            Ok(Filter::All) | Err(_) => return unread.start,
+            Ok(filter) => filter,
+        };
+        for _ in 0..SCANS_MAX {
+            let request = ReadRequest {
+                topic,
+                queue_id: id,
+                offset,
+                max_messages: 1,
+                max_bytes: usize::MAX,
+                filter: &|code| filter.may_match(code),
+            };
+            let outcome = shared.read_filtered(&request, &filter, Patience::Waits);
+            let next = *outcome.queue_offsets.first().unwrap_or(&outcome.next);
+            if next <= offset || offset >= unread.end {
+                break;
+            }
+            offset = next;
+        }
+        self.rejected.lock().insert(key, unread.start..offset);
+        offset
+    }
+
+    fn has_remoting_producers(&self, topic: &str, fixed_at: i64) -> bool {
         let (shared, now) = (&self.shared, self.shared.now());
         let last = shared.writes.ordered.remoting.lock().get(topic).copied();
-        let is_early = now.since(*self.watched_since.lock()) < WATCH_MILLIS;
+        let promoted_at = self.promoted_at.lock().millis();
+        let watched = now.millis() - promoted_at.max(fixed_at);
+        // Producers make themselves known to a new master within one heartbeat.
+        if promoted_at > fixed_at && watched < PAUSE_MILLIS {
+            return true;
+        }
+        let is_early = watched < WATCH_MILLIS;
         let producers = shared.sessions.producers();
         last.is_some_and(|it| now.since(it) < REMOTING_MILLIS)
             || (is_early && (producers.iter()).any(|it| it.0 != system::INNER_PRODUCER_GROUP))

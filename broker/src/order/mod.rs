@@ -15,6 +15,7 @@ mod tests;
 
 use std::{
     collections::HashMap,
+    ops::Range,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -42,10 +43,10 @@ const ROUND: Duration = Duration::from_secs(1);
 const QUICK_ROUND: Duration = Duration::from_millis(200);
 /// Tools create a topic on one group after another, so the first list waits until the queues have stayed the same.
 const SETTLE: Duration = Duration::from_secs(2);
-/// How long a closed list waits for lite consumers before it opens again.
-const LITE_WAIT: Duration = Duration::from_millis(300);
 /// Enough to close, open and announce a list without a break.
 const STEPS_MAX: usize = 5;
+
+type Reader = (String, String, u32);
 
 pub(crate) struct Orders {
     shared: Arc<Shared>,
@@ -55,8 +56,9 @@ pub(crate) struct Orders {
     scheduler: Scheduler,
     /// Held while a plan is taken over.
     adopting: Mutex<()>,
-    /// Since when this master has seen every send to these topics.
-    watched_since: Mutex<Timestamp>,
+    /// By topic, consumer group and queue, the offsets after the committed one that the group's filter rejects.
+    rejected: Mutex<HashMap<Reader, Range<i64>>>,
+    promoted_at: Mutex<Timestamp>,
 }
 
 /// What the thread remembers of a topic.
@@ -65,7 +67,7 @@ struct Memory {
     /// The plan that all groups are known to have.
     confirmed: Option<OrderPlan>,
     first_list: Option<(QueueCounts, Instant)>,
-    closed_at: Option<Instant>,
+    closed_at: Option<Timestamp>,
 }
 
 impl Orders {
@@ -77,7 +79,8 @@ impl Orders {
             groups: Arc::new(NewQueues::new(shared.clone())),
             scheduler: Scheduler::default(),
             adopting: Mutex::default(),
-            watched_since: Mutex::new(shared.now()),
+            rejected: Mutex::default(),
+            promoted_at: Mutex::new(shared.now()),
         })
     }
 
@@ -168,12 +171,15 @@ impl Orders {
             memory.confirmed = Some(plan.clone());
             self.release(topic)?;
         }
-        memory.closed_at = (plan.is_closed).then(|| memory.closed_at.unwrap_or_else(Instant::now));
+        let now = self.shared.now();
+        memory.closed_at = (plan.is_closed).then(|| memory.closed_at.unwrap_or(now));
         let next = if plan.list.version == 0 {
-            first_plan(&survey, memory, self.shared.now()).filter(|it| self.leads(it))
+            first_plan(&survey, memory, now).filter(|it| self.leads(it))
         } else {
-            let is_overdue = memory.closed_at.is_some_and(|it| it.elapsed() > LITE_WAIT);
-            survey.next(is_overdue).filter(|_| self.leads(plan))
+            let closed_for = memory
+                .closed_at
+                .map_or(0, |it| now.since(it.max(*self.promoted_at.lock())));
+            survey.next(closed_for).filter(|_| self.leads(plan))
         };
         self.adopt(topic, |own| {
             let next = next.filter(|_| own.plan == *plan && !own.is_held);
@@ -186,12 +192,16 @@ impl Orders {
         memories.retain(|topic, _| all.contains_key(topic));
         for (topic, KeptOrder { plan, is_held, .. }) in all {
             let memory = memories.entry(topic.clone()).or_default();
-            let has_work =
-                plan.wanted.is_some() || plan.is_draining || plan.floor < plan.list.version;
+            let is_changing = plan.wanted.is_some() || plan.is_draining;
+            let has_work = is_changing || plan.floor < plan.list.version;
             let is_known = plan.list.version > 0 && memory.confirmed.as_ref() == Some(&plan);
-            // Nobody tells a former group when it is no longer needed.
-            let is_former = plan.former.contains(self.shared.identity.name.as_str());
-            let must_ask = is_held || is_former || (has_work && self.leads(&plan));
+            // Nobody tells a group outside the list when it is no longer needed.
+            let name = self.shared.identity.name.as_str();
+            let is_unsettled = is_changing && !plan.list.queues.contains_key(name);
+            let must_ask = is_held
+                || is_unsettled
+                || plan.former.contains(name)
+                || (has_work && self.leads(&plan));
             if is_known && !must_ask {
                 continue;
             }
@@ -214,8 +224,9 @@ impl Orders {
                     break;
                 }
             }
-            let plan = self.stored(&topic).plan;
-            if plan.is_closed || plan.is_draining || is_held {
+            let after = self.stored(&topic);
+            let is_recent = self.shared.now().millis() < after.paused_until;
+            if after.plan.is_closed || (after.plan.is_draining && is_recent) || is_held {
                 self.scheduler.wake_in(QUICK_ROUND);
             }
         }
@@ -262,7 +273,7 @@ impl Subsystem for Orders {
     }
 
     fn promote(&self, _promotion: &Promotion) -> Result<(), LoadError> {
-        *self.watched_since.lock() = self.shared.now();
+        *self.promoted_at.lock() = self.shared.now();
         self.scheduler.wake();
         Ok(())
     }
@@ -273,6 +284,11 @@ impl Subsystem for Orders {
 
     fn topic_deleted(&self, topic: &str) {
         self.shared.writes.ordered.remoting.lock().remove(topic);
+        self.rejected.lock().retain(|key, _| key.0 != topic);
+    }
+
+    fn group_deleted(&self, group: &str) {
+        self.rejected.lock().retain(|key, _| key.1 != group);
     }
 
     fn metrics(&self, page: &mut Page) {

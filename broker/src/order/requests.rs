@@ -58,7 +58,8 @@ pub(crate) fn change(orders: &Arc<Orders>, call: &Call<'_>) -> Answer {
         && !orders.survey(topic, &mut masters)?.waits_for(name)
     {
         return Err(Failure::parameter(
-            "only a consumer group, or a broker group that has left the list, can be given up",
+            "only a consumer group, or a broker group that has left the list and does not respond, can be given up; \
+             if a listed group is lost, remove keep.order and set it again",
         ));
     }
     tracing::info!(peer = %call.conn.peer_addr(), topic, ?change, "asked to change a list of queues");

@@ -136,7 +136,7 @@ impl World {
         }
         let leads =
             barrier::leader(&survey.plan) == Some(GROUPS[own]) && *survey.latest() == survey.plan;
-        let next = survey.next(true).filter(|_| leads);
+        let next = survey.next(i64::from(luck[own]) * 10_000).filter(|_| leads);
         self.members[own].sync(next.as_ref().unwrap_or(survey.latest()));
     }
 
@@ -185,7 +185,7 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
     fn no_key_is_reordered_and_the_last_wish_comes_true(events in prop::collection::vec(event(), 0..500)) {

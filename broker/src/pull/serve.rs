@@ -708,7 +708,8 @@ fn frame(
 fn note(shared: &Shared, header: &PullMessage<'_>, charge: &Charge, outcome: &ReadOutcome) {
     let (topic, mut group) = (&*header.topic, &*header.consumer_group);
     let offsets = shared.tables.offsets();
-    offsets.note_pull(topic, group, header.queue_id, outcome.next);
+    let span = (header.queue_offset, outcome.next);
+    offsets.note_pull(topic, group, header.queue_id, span);
     if outcome.messages.is_empty() {
         shared.stats.missed();
         return;

@@ -6,7 +6,11 @@ use rmq_namesrv::NameServer;
 use rmq_net::IoThreads;
 use rmq_protocol::{
     body::TopicConfig,
-    order::{CHANGE_ORDER, CHANGING, GET_ORDER, OrderChange, OrderPhase, OrderStatus, STAMP},
+    header::AckMessage,
+    order::{
+        CHANGE_ORDER, CHANGING, GET_ORDER, OrderChange, OrderPhase, OrderPlan, OrderStatus, STAMP,
+        SYNC_ORDER,
+    },
     remoting::{Command, request_code as code},
 };
 use rmq_testing::eventually;
@@ -32,6 +36,11 @@ fn topic(read_queue_nums: i32, write_queue_nums: i32) -> TopicConfig {
 }
 
 impl TestBroker {
+    fn plan(&self) -> OrderPlan {
+        let topic = self.shared().tables.topic("T").unwrap();
+        topic.kept_order.clone().unwrap().plan
+    }
+
     async fn order_when(&self, holds: impl Fn(&OrderStatus) -> bool) -> OrderStatus {
         eventually("the state of the list", async || {
             let response = self.ask_with(GET_ORDER, &[("topic", "T")]).await;
@@ -134,7 +143,10 @@ async fn each_group_passes_the_barrier_when_it_has_finished_the_old_part_even_af
         (1, "G", 1)
     );
     assert!(b.pop(&ordered).await.messages.is_empty());
-    let (new, ()) = tokio::join!(b.pop_waiting(&ordered), a.ack_all(&old));
+    // The test client writes the name `b` into every handle.
+    let own = |it: &mut AckMessage<'_>| it.extra_info = it.extra_info.replace(" b ", " a ").into();
+    let ack = async { drop(ok(a.ack_as(&old.messages[0], own).await)) };
+    let (new, ()) = tokio::join!(b.pop_waiting(&ordered), ack);
     assert_eq!(new.bodies(), ["new"]);
     b.order_in(OrderPhase::Stable, 2).await;
     assert!(
@@ -198,6 +210,11 @@ async fn a_second_change_waits_until_the_last_blocker_is_given_up_and_then_cuts_
     let Pair { a, b, .. } = &Pair::draining().await;
     ok(b.change_order(Some("a"), None).await);
     refused(&b.change_order(None, Some("typo")).await, 29, "given up");
+    refused(
+        &b.change_order(None, Some("a")).await,
+        29,
+        "does not respond",
+    );
     ok(b.change_order(None, Some("G")).await);
     b.until_shown("G", &["new"]).await;
     b.order_in(OrderPhase::Draining, 2).await;
@@ -230,6 +247,75 @@ async fn a_change_waits_for_a_group_without_the_feature_and_can_be_cancelled() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_a_cancelled_change_would_have_added_hears_of_that() {
+    let Pair { a, b, .. } = &Pair::start(KEEP).await;
+    ok(b.put_topic(topic(0, 0), None).await);
+    for (group, is_wanted) in [("b", true), ("a", false)] {
+        ok(a.change_order(Some(group), None).await);
+        eventually("the plan", async || b.plan().wanted.is_some() == is_wanted).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_old_list_opens_again_while_a_group_that_died_during_the_closing_is_away() {
+    let Pair { a, b, .. } = &mut Pair::start(KEEP).await;
+    b.kill();
+    ok(a.change_order(Some("b"), None).await);
+    let closed = OrderPlan {
+        is_closed: true,
+        ..a.plan()
+    };
+    let request = Command::request(SYNC_ORDER).with_ext("topic", "T");
+    ok(a.call(request.with_body(closed.to_json())).await);
+    refused(&a.send_stamped("1", "held").await, 14, CHANGING);
+    eventually("a send", async || {
+        a.let_pass(Duration::from_secs(10));
+        a.send_stamped("1", "again").await.code == 0
+    })
+    .await;
+    b.start_again().await;
+    a.order_in(OrderPhase::Stable, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pause_of_reads_lifts_no_barrier() {
+    let Pair { a, b, .. } = &Pair::draining().await;
+    ok(a.put_topic(
+        TopicConfig {
+            perm: 2,
+            ..topic(1, 0)
+        },
+        None,
+    )
+    .await);
+    assert_eq!(b.order_when(|_| true).await.blockers.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_group_filters_out_or_began_behind_needs_no_commit() {
+    let Pair { a, b, .. } = &Pair::draining().await;
+    let mut beat = super::fixture::heartbeat("client", "G", &["T"]);
+    beat.consumer_data_set[0].subscription_data_set[0].sub_string = "red".into();
+    ok(a.ask_body(code::HEART_BEAT, beat.to_json()).await);
+    b.until_shown("G", &["new"]).await;
+    a.beat("client", "late", &["T"]).await;
+    b.group("late").await;
+    a.pull("late", ("T", 0), 1).await;
+    b.until_shown("late", &["new"]).await;
+    assert!(b.shown_to("H").await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_master_that_has_just_started_does_not_rule_remoting_producers_out() {
+    let Pair { a, .. } = &mut Pair::start(KEEP).await;
+    a.order_when(|it| !it.has_remoting_producers).await;
+    a.restart().await;
+    assert!(a.order_when(|_| true).await.has_remoting_producers);
+    a.let_pass(Duration::from_secs(33));
+    a.order_when(|it| !it.has_remoting_producers).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn update_topic_changes_everything_but_the_list() {
     let Pair { a, .. } = &Pair::start(KEEP).await;
     for (read, write) in [(8, 8), (0, 1)] {
@@ -258,11 +344,7 @@ async fn a_group_that_is_restored_to_an_earlier_list_completes_the_change_before
         .unwrap();
     ok(a.change_order(Some("b"), None).await);
     b.order_in(OrderPhase::Stable, 2).await;
-    eventually("the last plan", async || {
-        let topic = a.shared().tables.topic("T").unwrap();
-        topic.kept_order.as_ref().unwrap().plan.floor == 2
-    })
-    .await;
+    eventually("the last plan", async || a.plan().floor == 2).await;
     b.stop().await;
     a.shared().edit_order("T", |it| *it = *earlier).unwrap();
     a.features().orders.mark_restored().unwrap();

@@ -31,6 +31,12 @@ impl OffsetTable {
         has_changed
     }
 
+    /// A group's offset, or else where it began to pull: some clients commit only after their first message.
+    pub(crate) fn offset_or_start(&self, topic: &str, group: &str, queue: i32) -> Option<i64> {
+        let progress = self.lock().find(topic, group, queue)?;
+        progress.offset().or(progress.pulled_from)
+    }
+
     /// Whether [`Self::save_starts`] has work.
     pub(crate) fn has_new_start(&self) -> bool {
         self.lock().has_new_start

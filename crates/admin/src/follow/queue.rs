@@ -96,6 +96,10 @@ impl Shared {
             StartAt::Timestamp(time) => admin.offset_at(addr, topic, queue.id, time).await?,
             StartAt::Offset(offset) => offset,
         };
+        // A topic that keeps its order holds a group back until it has an offset in each old queue.
+        if let (Some(group), Some(_)) = (&self.group, &route.data.queue_list) {
+            admin.commit(addr, group, topic, queue.id, next).await?;
+        }
         Ok(Span { next, end })
     }
 }

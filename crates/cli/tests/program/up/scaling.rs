@@ -106,7 +106,7 @@ fn up_changes_a_fixed_list_only_when_the_topic_is_edited() {
     assert!(!cluster.text(&["topic", "route", "t"]).contains("broker-1"));
     let cluster = restart(
         cluster,
-        "keepOrder: true, groups: [1], writeQueues: 4, readQueues: 4",
+        "keepOrder: true, allowPause: true, groups: [1], writeQueues: 4, readQueues: 4",
     );
     await_list(&cluster, &json!({"broker-1": 4}));
     let cluster = restart(cluster, "keepOrder: false");

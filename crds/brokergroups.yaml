@@ -303,7 +303,7 @@ spec:
                 items:
                   format: int64
                   type: integer
-                maxItems: 9
+                maxItems: 10
                 type: array
               lastMaster:
                 description: Pod of the previous master, while the group has none.
@@ -391,6 +391,11 @@ spec:
                             Truncated log tails that are saved on the volume; `rocketmq admin truncated
                             list` shows them.
                           format: int64
+                          type: integer
+                        start:
+                          description: Offset at which the log starts. Absent if that is 0.
+                          format: int64
+                          nullable: true
                           type: integer
                         storageFault:
                           description: Why the broker cannot use its volume.
@@ -484,7 +489,7 @@ spec:
                   - role
                   - safety
                   type: object
-                maxItems: 9
+                maxItems: 18
                 type: array
                 x-kubernetes-list-map-keys:
                 - pod
@@ -529,7 +534,7 @@ spec:
                           description: Name of the pod.
                           type: string
                       type: object
-                    maxItems: 8
+                    maxItems: 17
                     type: array
                   fallbackToMaster:
                     default: false
@@ -642,7 +647,7 @@ spec:
                   op:
                     description: |-
                       Type of change: `RollingUpdate`, `Switchover`, `ScaleOut`, `ScaleIn`, `ExpandVolume`,
-                      `ReplaceVolume` or `Fence`.
+                      `ReplaceVolume`, `Move` or `Fence`.
                     type: string
                   reason:
                     description: Reason for the change.

@@ -299,9 +299,7 @@ spec:
                           - message: resources.limits.memory must be at least resources.requests.memory
                             rule: "!has(self.requests) || !has(self.requests.memory) || !has(self.limits) || !has(self.limits.memory) || quantity(self.limits.memory).compareTo(quantity(self.requests.memory)) >= 0"
                         storageSize:
-                          description: |-
-                            Volume size of these groups' brokers. Replaces `brokers.storage.size`. It can only be
-                            increased.
+                          description: Volume size of these groups' brokers. Replaces `brokers.storage.size`.
                           maxLength: 24
                           nullable: true
                           pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
@@ -1435,7 +1433,8 @@ spec:
                     description: |-
                       If set, a member whose node has been lost for this long, such as `30m`, gets a new pod and an
                       empty volume, provided that the other members have all of its messages. Meant for local
-                      volumes. If omitted, the operator only reports the lost node.
+                      volumes. It applies to controllers and NameServers too. If omitted, the operator only reports
+                      the lost node.
                     maxLength: 24
                     nullable: true
                     pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
@@ -1576,35 +1575,35 @@ spec:
                         - limit
                         type: object
                       class:
-                        description: Name of the StorageClass. If omitted, the default class is used. Immutable.
+                        description: |-
+                          Name of the StorageClass. If omitted, the default class is used. A change moves the
+                          brokers to new volumes.
                         maxLength: 253
                         minLength: 1
                         nullable: true
                         type: string
                       retainPolicy:
                         default: Retain
-                        description: Whether the volume of a removed broker is kept (`Retain`) or deleted (`Delete`).
+                        description: >-
+                          Whether the volume of a removed or moved broker is kept (`Retain`) or deleted
+                          (`Delete`).
                         enum:
                         - Retain
                         - Delete
                         type: string
                       size:
                         default: 20Gi
-                        description: Size of the volume. It can only be increased.
+                        description: |-
+                          Size of the volume. A larger one expands the volumes, and a smaller one moves the brokers to
+                          new ones.
                         maxLength: 24
                         pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         type: string
                         x-kubernetes-validations:
-                        - message: storage.size may only grow
-                          rule: quantity(self).compareTo(quantity(oldSelf)) >= 0
                         - message: storage.size must be greater than zero
                           rule: quantity(self).compareTo(quantity('0')) > 0
                     type: object
                     x-kubernetes-validations:
-                    - message: storage.class is immutable
-                      rule: >-
-                        has(self.class) == has(oldSelf.class) && (!has(self.class) || self.class ==
-                        oldSelf.class)
                     - message: autoExpand.limit must be at least storage.size
                       rule: "!has(self.autoExpand) || quantity(self.autoExpand.limit).compareTo(quantity(self.size)) >= 0"
                   terminationGracePeriod:
@@ -4031,7 +4030,7 @@ spec:
                   storage:
                     default:
                       size: 1Gi
-                    description: Volume for each controller's copy of the Raft log. Immutable.
+                    description: Volume for each controller's copy of the Raft log.
                     properties:
                       class:
                         description: Name of the StorageClass. If omitted, the default class is used.
@@ -4046,9 +4045,6 @@ spec:
                         pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                         type: string
                     type: object
-                    x-kubernetes-validations:
-                    - message: controller.storage is immutable
-                      rule: self == oldSelf
                 type: object
               dashboard:
                 description: The Apache RocketMQ dashboard. If omitted, no dashboard runs.
@@ -6562,7 +6558,7 @@ spec:
                   storage:
                     description: |-
                       Volume for each NameServer's KV configuration, which admin tools set at run time. If
-                      omitted, that configuration is lost with the pod. Immutable.
+                      omitted, that configuration is lost with the pod. It cannot be added or removed later.
                     nullable: true
                     properties:
                       class:
@@ -6582,10 +6578,10 @@ spec:
                 x-kubernetes-validations:
                 - message: "NameServer memory must be at least 32Mi: with less, a NameServer is OOM-killed at startup"
                   rule: "!has(self.resources) || [has(self.resources.limits) && has(self.resources.limits.memory) ? self.resources.limits.memory : '32Mi', has(self.resources.requests) && has(self.resources.requests.memory) ? self.resources.requests.memory : '32Mi'].all(m, quantity(m).compareTo(quantity('32Mi')) >= 0)"
-                - message: "nameServer.storage is immutable: existing pods keep their volumes"
-                  rule: >-
-                    has(self.storage) == has(oldSelf.storage) && (!has(self.storage) ||
-                    self.storage == oldSelf.storage)
+                - message: >-
+                    nameServer.storage cannot be added or removed; only its class and size can
+                    change
+                  rule: has(self.storage) == has(oldSelf.storage)
                 - message: nameServer.externalRef must not list an address twice
                   rule: "!has(self.externalRef) || self.externalRef.all(a, self.externalRef.exists_one(b, a == b))"
               networkPolicy:

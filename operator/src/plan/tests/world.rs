@@ -196,6 +196,8 @@ impl World {
             .get(&index)
             .zip(self.observed.groups.get(&index));
         let master = ruled.and_then(|(replication, group)| replication.master_ordinal(group));
+        let extra = ruled.and_then(|(_, group)| group.temporary);
+        let master = master.filter(|at| extra.is_none_or(|it| it.ordinal != *at));
         let first = candidates_now(wanted.candidates(), told, master);
         format!("{}/{first}", self.template)
     }

@@ -85,7 +85,7 @@ fn the_old_nodes_are_cordoned_first() {
             .iter_mut()
             .for_each(|it| it.node_closed = true);
         run.finish();
-        assert!(switchovers(&run) <= 2);
+        assert!(switchovers(&run) <= 2, "{shape}: {:#?}", texts(&run.steps));
     }
 }
 

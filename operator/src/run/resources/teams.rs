@@ -102,7 +102,7 @@ pub(super) async fn admit<K: Declared>(object: &K, parts: Parts<'_>) -> Result<K
     (books.ledger.admit(grant, object)).map_err(|why| (NotGranted, why))
 }
 
-/// The teams' `selected` objects that are granted and not being deleted, the oldest first.
+/// The teams' `selected` objects that are granted, manage their names and are not being deleted, the oldest first.
 pub(crate) fn guests<K: BrokerResource>(parts: Parts<'_>, selected: impl Fn(&K) -> bool) -> Vec<K> {
     let (cluster, store) = (parts.cluster, K::store(&parts.context.stores));
     let name = cluster.metadata.name.as_deref().unwrap_or_default();
@@ -111,6 +111,8 @@ pub(crate) fn guests<K: BrokerResource>(parts: Parts<'_>, selected: impl Fn(&K) 
     let all = all.filter(|it| selected(it) && it.cluster_ref() == (name, Some(parts.namespace())));
     let mut all: Vec<K> = all.cloned().collect();
     all.retain(|it| it.meta().deletion_timestamp.is_none() && is_granted(it, cluster));
+    let first = |it: &K| named::<K>(parts, it.stored_name()).first().map(rank);
+    all.retain(|it| K::kind(&()) == "AclPolicy" || first(it) == Some(rank(it)));
     all.sort_by_cached_key(rank);
     all
 }

@@ -29,9 +29,21 @@ impl<'de, K: DeserializeOwned + CustomResourceExt> Deserialize<'de> for Guarded<
         if let Ok(object) = K::deserialize(&known_part::<K>(value.clone())) {
             return Ok(Self(Ok(object)));
         }
+        if let Some(Ok(object)) = for_deletion(value.clone()).map(K::deserialize) {
+            return Ok(Self(Ok(object)));
+        }
         let metadata = ObjectMeta::deserialize(&value["metadata"]).map_err(D::Error::custom)?;
         Ok(Self(Err(InvalidObject { error, metadata })))
     }
+}
+
+/// What the deletion of a topic, group or user needs. A bad value elsewhere must not leave its finalizer stuck.
+fn for_deletion(mut object: Value) -> Option<Value> {
+    object.pointer("/metadata/deletionTimestamp")?.as_str()?;
+    let needed = "cluster clusterNamespace topic group username deletionPolicy";
+    let spec = object.get_mut("spec")?.as_object_mut()?;
+    spec.retain(|name, _| needed.split(' ').any(|it| it == name));
+    Some(object)
 }
 
 /// The object without the fields that this version's own kind does not have.

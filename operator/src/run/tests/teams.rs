@@ -54,8 +54,10 @@ impl Rig {
         Box::new(context(outages::client(&self.server), &world))
     }
 
-    async fn reconcile_as<K: BrokerResource>(&self, object: &str) {
-        let object: K = serde_json::from_value(self.server.get(&at(object)).unwrap()).unwrap();
+    async fn reconcile_as<K: BrokerResource + kube::CustomResourceExt>(&self, object: &str) {
+        let object: Guarded<K> =
+            serde_json::from_value(self.server.get(&at(object)).unwrap()).unwrap();
+        let object = object.0.unwrap();
         Box::pin(object.reconcile(&self.operator())).await.unwrap();
     }
 
@@ -420,4 +422,32 @@ async fn a_team_neither_adopts_nor_disables_nor_deletes_a_super_user() {
         .await;
     rig.delete("a/users/a-x").await;
     assert!(rig.is_enabled("a-x"));
+}
+
+#[tokio::test]
+async fn a_user_that_does_not_parse_is_deleted_with_its_account() {
+    let rig = Rig::new().await;
+    rig.edit("a/users/a-x", json!({}), "Applied").await;
+    declare(
+        &rig.server,
+        "a/users/a-x",
+        json!({"quota": {"sendBytesPerSecond": "99999999Pi"}}),
+    );
+    rig.delete("a/users/a-x").await;
+    assert!(rig.master.lock().users.is_empty());
+}
+
+#[tokio::test]
+async fn a_teams_topic_holds_up_a_scale_in_only_until_the_owner_declares_it() {
+    let rig = Rig::new().await;
+    for (object, group, blocker) in [
+        ("a/topics/a-x", 1, Some("a-x in a")),
+        ("mq/topics/a-x", 0, None),
+    ] {
+        declare(&rig.server, object, json!({"groups": [group]}));
+        let context = rig.operator();
+        let cluster = context.stores.cluster("mq", "shop").unwrap();
+        let found = crate::run::resources::topic::homeless(&context, &cluster, 1);
+        assert_eq!(found.as_deref(), blocker);
+    }
 }

@@ -20,6 +20,7 @@ use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::{Context, ReconcileError};
 use crate::run::runtime::scope::{Guarded, Stores};
 use crate::run::runtime::store::Store;
+use crate::teams::Declared as _;
 use kube::ResourceExt as _;
 use rmq_operator_api::{
     LeavingGroup, ManagedMode, ManagedSetting, RocketMQCluster, StoredStatus, Topic,
@@ -158,7 +159,9 @@ pub(crate) fn homeless(context: &Context, cluster: &RocketMQCluster, index: i32)
     }
     let mut names = of_placed(context, cluster, |topic| {
         let groups = &topic.spec.groups;
-        (groups.contains(&index) && groups.iter().all(goes)).then(|| topic.name_any())
+        let team = topic.is_guest().then(|| format!(" in {}", topic.origin()));
+        let title = topic.name_any() + &team.unwrap_or_default();
+        (groups.contains(&index) && groups.iter().all(goes)).then_some(title)
     });
     names.pop_first()
 }

@@ -216,8 +216,6 @@ pub(crate) struct Stats {
     put_bytes: Counter,
     /// Messages given out, also found as `BROKER_GET_NUMS`.
     gets: Arc<Counter>,
-    /// Bytes given out.
-    get_bytes: Counter,
     /// Messages stored in topics that are not the system's.
     user_puts: Arc<Counter>,
     /// Messages given out of such topics.
@@ -250,7 +248,6 @@ impl Stats {
             gets,
             user_puts,
             user_gets,
-            get_bytes: Counter::default(),
             get_found: Counter::default(),
             get_miss: Counter::default(),
             put_failures: Counter::default(),
@@ -342,7 +339,6 @@ impl Stats {
         if !system::is_system_topic(topic) {
             self.user_gets.add(count, 1);
         }
-        self.get_bytes.add(bytes, count);
         let key = reader_key(topic, group);
         self.add(Stat::GroupGetNums, &key, count);
         self.add(Stat::GroupGetSize, &key, bytes);
@@ -445,7 +441,6 @@ impl Stats {
         }
         for counter in [
             &self.put_bytes,
-            &self.get_bytes,
             &self.get_found,
             &self.get_miss,
             &self.put_failures,

@@ -115,18 +115,16 @@ fn mode_of(
     }
     let is_pop = settings.default_message_request_mode == RequestMode::Pop
         && !asked.topic.starts_with(system::RETRY_PREFIX);
+    let (mode, pop_share_queue_num) = if is_pop {
+        let shared_with = settings.default_pop_share_queue_num.get() as i32;
+        (MessageRequestMode::Pop, shared_with)
+    } else {
+        (MessageRequestMode::Pull, 0)
+    };
     SetMessageRequestMode {
         consumer_group: asked.consumer_group.clone(),
-        mode: if is_pop {
-            MessageRequestMode::Pop
-        } else {
-            MessageRequestMode::Pull
-        },
-        pop_share_queue_num: if is_pop {
-            settings.default_pop_share_queue_num.get() as i32
-        } else {
-            0
-        },
+        mode,
+        pop_share_queue_num,
         topic: asked.topic.clone(),
     }
 }

@@ -316,8 +316,7 @@ impl Relay {
         if let Some(server) = self.forwarding.server.get().and_then(Weak::upgrade) {
             server.serve_kept(&pending.call, pending.fast);
         } else {
-            let Failure { code, remark } = Failure::starting();
-            self.respond(pending, Command::response(0, code).with_remark(remark));
+            self.respond(pending, Failure::starting().to_response(0));
         }
     }
 

@@ -172,18 +172,11 @@ fn item(from: Option<&Sample>, to: Sample) -> BrokerStatsItem {
     let sum = to.value.saturating_sub(from.value);
     let times = to.times.saturating_sub(from.times);
     let millis = to.at.saturating_sub(from.at);
+    let ratio = |of: f64, by: f64| if by > 0.0 { of / by } else { 0.0 };
     BrokerStatsItem {
         sum: i64::try_from(sum).unwrap_or(i64::MAX),
-        tps: if millis > 0 {
-            sum as f64 * 1000.0 / millis as f64
-        } else {
-            0.0
-        },
-        avgpt: if times > 0 {
-            sum as f64 / times as f64
-        } else {
-            0.0
-        },
+        tps: ratio(sum as f64 * 1000.0, millis as f64),
+        avgpt: ratio(sum as f64, times as f64),
     }
 }
 

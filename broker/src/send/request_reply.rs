@@ -107,14 +107,7 @@ impl Pushed {
             let topic = format!("{}{}", shared.identity.cluster, system::REPLY_TOPIC_SUFFIX);
             store(shared, call, &decode(call)?, &topic, &self.text)?
         } else {
-            success().with_header(&SendMessageResponse {
-                msg_id: "0".into(),
-                queue_id: 0,
-                queue_offset: 0,
-                transaction_id: None,
-                batch_uniq_id: None,
-                recall_handle: None,
-            })
+            receipt("0", 0)
         };
         self.outcome?;
         let answer = answer.with_ext(names::MSG_REGION, settings.region_id.clone());
@@ -195,12 +188,16 @@ fn store(
     shared.stats.stored(topic, MessageType::Normal, (1, bytes));
     let mut id = String::new();
     send::offset_id(shared, appended.offset).write(&mut id);
-    Ok(success().with_header(&SendMessageResponse {
+    Ok(receipt(&id, appended.queue_offset.get() as i64))
+}
+
+fn receipt(id: &str, queue_offset: i64) -> Command {
+    success().with_header(&SendMessageResponse {
         msg_id: id.into(),
         queue_id: 0,
-        queue_offset: appended.queue_offset.get() as i64,
+        queue_offset,
         transaction_id: None,
         batch_uniq_id: None,
         recall_handle: None,
-    }))
+    })
 }

@@ -118,7 +118,8 @@ fn replicas(
     let alive = detector.alive(now, state, name);
     let logs = detector.logs(now, state, name);
     let short = detector.short_logs(now, state, name);
-    let members = group.replicas().iter().map(|(id, replica)| {
+    let (mut inside, mut outside) = (Vec::new(), Vec::new());
+    for (id, replica) in group.replicas() {
         let log = logs.get(id).map(|(facts, trust)| MemberLog {
             epoch: facts.epoch,
             end: facts.max_offset,
@@ -136,22 +137,21 @@ fn replicas(
             log,
             replaced: replica.replaced,
         };
-        (group.set().contains(id), identity)
-    });
-    let (inside, outside): (Vec<_>, Vec<_>) = members.partition(|(in_set, _)| *in_set);
-    let identities = |found: Vec<(bool, ReplicaIdentity)>| {
-        let found = found.into_iter();
-        found.map(|(_, identity)| identity).collect()
-    };
+        if group.set().contains(id) {
+            inside.push(identity);
+        } else {
+            outside.push(identity);
+        }
+    }
     let master = group.master();
     ReplicasInfo {
-        in_sync_replicas: identities(inside),
+        in_sync_replicas: inside,
         master_address: master
             .and_then(|id| group.replicas().get(&id))
             .map(|replica| replica.address.clone()),
         master_broker_id: master.map(wire_id),
         master_epoch: group.epoch().get(),
-        not_in_sync_replicas: identities(outside),
+        not_in_sync_replicas: outside,
         sync_state_set_epoch: group.set_epoch().get(),
         elections: group.history().map(past).collect(),
         waiting: detector

@@ -19,20 +19,14 @@ use crate::{
 };
 
 /// Code 200052. What is on the disk only is read by a worker.
-pub(super) fn peek(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
-    let wish = match admit::peek(pops, call) {
-        Ok(wish) => wish,
-        Err(failure) => {
-            refuse(&pops.shared.stats, call, &failure, out.buffer());
-            return;
-        }
-    };
+pub(super) fn peek(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) -> Result<(), Failure> {
+    let wish = admit::peek(pops, call)?;
     if let Some(found) = pop::peek(pops, &wish, false) {
         write_peeked(&pops.shared, call, &wish, found, out.buffer());
-        return;
+        return Ok(());
     }
     let owned = Arc::clone(pops);
-    let begun = pops.shared.write_on_worker(call, move |call, buffer| {
+    pops.shared.write_on_worker(call, move |call, buffer| {
         let shared = &owned.shared;
         match pop::peek(&owned, &wish, true) {
             Some(found) => write_peeked(shared, call, &wish, found, buffer),
@@ -43,10 +37,7 @@ pub(super) fn peek(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
                 buffer,
             ),
         }
-    });
-    if let Err(failure) = begun {
-        refuse(&pops.shared.stats, call, &failure, out.buffer());
-    }
+    })
 }
 
 fn write_peeked(

@@ -42,12 +42,18 @@ const ROUNDS: usize = 4;
 /// Serves a request whose code is direct.
 pub(crate) fn serve_direct(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
     let wants_reply = !call.header.is_oneway();
-    match call.header.code {
-        request_code::CHANGE_MESSAGE_INVISIBLETIME => change_invisible(pops, call, out.buffer()),
+    let begun = match call.header.code {
+        request_code::CHANGE_MESSAGE_INVISIBLETIME => {
+            change_invisible(pops, call, out.buffer());
+            Ok(())
+        }
         // The others take nothing back: without an answer they mean nothing.
         request_code::PEEK_MESSAGE if wants_reply => peek(pops, call, out),
         _ if wants_reply => serve(pops, call, out),
-        _ => {}
+        _ => Ok(()),
+    };
+    if let Err(failure) = begun {
+        refuse(&pops.shared.stats, call, &failure, out.buffer());
     }
 }
 
@@ -66,12 +72,12 @@ struct Asker {
 }
 
 /// Serves one pop or notification.
-fn serve(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
-    match admit(pops, call) {
-        Ok(Some(admitted)) => begin(pops, call, admitted, out.buffer()),
-        Ok(None) => defer(pops, call, out),
-        Err(failure) => refuse(&pops.shared.stats, call, &failure, out.buffer()),
+fn serve(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) -> Result<(), Failure> {
+    match admit(pops, call)? {
+        Some(admitted) => begin(pops, call, admitted, out.buffer()),
+        None => defer(pops, call)?,
     }
+    Ok(())
 }
 
 fn begin(pops: &Pops, call: &Call<'_>, admitted: Admitted, out: &mut BytesMut) {
@@ -98,9 +104,9 @@ fn refuse(stats: &Stats, call: &Call<'_>, failure: &Failure, out: &mut BytesMut)
 }
 
 /// A pop whose group must be made first.
-fn defer(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
+fn defer(pops: &Arc<Pops>, call: &Call<'_>) -> Result<(), Failure> {
     let owned = Arc::clone(pops);
-    let outcome = pops.shared.write_on_worker(call, move |call, buffer| {
+    pops.shared.write_on_worker(call, move |call, buffer| {
         let pops = &owned;
         let group = namespace::consumer_group(&pops.shared, call);
         let admitted = pops.shared.find_group_for(call, &group).and_then(|_| {
@@ -111,10 +117,7 @@ fn defer(pops: &Arc<Pops>, call: &Call<'_>, out: &mut Outbox) {
             Ok(admitted) => begin(pops, call, admitted, buffer),
             Err(failure) => refuse(&pops.shared.stats, call, &failure, buffer),
         }
-    });
-    if let Err(failure) = outcome {
-        refuse(&pops.shared.stats, call, &failure, out.buffer());
-    }
+    })
 }
 
 /// Answers with what there is, or lets the request wait.

@@ -182,15 +182,11 @@ impl<C: Clone> Consumers<C> {
         entry.model = beat.model;
         entry.from_where = beat.from_where;
         let now = beat.member.seen;
-        let old = entry.members.insert(beat.connection, beat.member);
-        if old.is_none() {
+        let old = entry.members.get(&beat.connection);
+        let members = old.is_none_or(|old| old.client_id != beat.member.client_id);
+        if entry.members.insert(beat.connection, beat.member).is_none() {
             self.joined.insert((beat.connection, group.to_owned()));
         }
-        let client = entry
-            .members
-            .get(&beat.connection)
-            .map(|member| member.client_id.as_str());
-        let members = old.is_none_or(|old| Some(old.client_id.as_str()) != client);
         if beat.subscriptions.is_none() {
             for subscription in entry.subscriptions.values_mut() {
                 subscription.seen = now;

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use itertools::Itertools as _;
 use rmq_protocol::body::{
     MessageModel, MessageQueue, MessageQueueAssignment, MessageRequestMode, QueryAssignmentRequest,
     QueryAssignmentResponse, SetMessageRequestMode,
@@ -183,15 +184,11 @@ fn shared_by_pop(
 ) -> Vec<MessageQueue> {
     let with = usize::try_from(with).unwrap_or(0);
     if with == 0 || with + 1 >= members {
-        let mut brokers: Vec<MessageQueue> = queues
-            .iter()
-            .map(|queue| MessageQueue {
-                queue_id: ALL_QUEUES,
-                ..queue.clone()
-            })
-            .collect();
-        brokers.dedup();
-        return brokers;
+        let brokers = queues.iter().map(|queue| MessageQueue {
+            queue_id: ALL_QUEUES,
+            ..queue.clone()
+        });
+        return brokers.dedup().collect();
     }
     let Some(index) = index else {
         return Vec::new();

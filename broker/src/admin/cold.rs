@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use itertools::Itertools as _;
 use rmq_protocol::java_properties;
 use rmq_types::GroupName;
 
@@ -40,10 +41,7 @@ fn change_thresholds(
             "at most {THRESHOLDS_MAX} groups can have a cold-read threshold of their own; remove some first"
         )));
     }
-    let pairs: Vec<_> = all
-        .iter()
-        .map(|(name, it)| format!("{name}={it}"))
-        .collect();
+    let mut pairs = all.iter().map(|(name, it)| format!("{name}={it}"));
     set_key(shared, call, "coldReadGroupThresholds", &pairs.join(";"))
 }
 

@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
+use itertools::Itertools as _;
 use rmq_bucket::BucketSettings;
 use rmq_protocol::retention::Retention;
 use rmq_types::system::is_system_topic;
@@ -245,11 +246,7 @@ pub(super) fn has_history(shared: &Shared, topic: &str, millis: i64) -> bool {
 /// The first few topics, for an error.
 pub(super) fn named<'a>(topics: impl ExactSizeIterator<Item = &'a String>) -> String {
     let more = topics.len().saturating_sub(NAMED_MAX);
-    let first = topics
-        .take(NAMED_MAX)
-        .cloned()
-        .collect::<Vec<_>>()
-        .join(", ");
+    let first = topics.take(NAMED_MAX).join(", ");
     match more {
         0 => first,
         _ => format!("{first} and {more} more topics"),

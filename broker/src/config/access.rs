@@ -2,6 +2,7 @@
 
 use std::{fs::File, io::Read as _, path::Path};
 
+use itertools::Itertools as _;
 use rmq_auth::{Credentials, Keyring};
 use rmq_config::syntax::Syntax;
 use rmq_net::tls::PeerMode;
@@ -29,14 +30,7 @@ impl Syntax for RequestCodes {
     }
 
     fn render(value: &Self) -> Option<String> {
-        Some(
-            value
-                .0
-                .iter()
-                .map(i32::to_string)
-                .collect::<Vec<_>>()
-                .join(","),
-        )
+        Some(value.0.iter().join(","))
     }
 
     fn expected() -> String {

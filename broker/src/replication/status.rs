@@ -1,5 +1,6 @@
 //! How this broker stands in its group, for people and tools.
 
+use itertools::Itertools as _;
 use rmq_protocol::body::{HaClientInfo, HaConnectionInfo, HaRuntimeInfo};
 use rmq_replica::{AckRule, Candidate, Choice, Nearby, Reader, Reason};
 use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment, SyncStateSetEpoch};
@@ -118,8 +119,7 @@ pub(crate) fn standing(shared: &Shared) -> Option<Standing> {
 impl Standing {
     /// `1,2,3`.
     pub(crate) fn set_text(&self) -> String {
-        let ids: Vec<String> = self.set.iter().map(ToString::to_string).collect();
-        ids.join(",")
+        self.set.iter().join(",")
     }
 
     /// `2 lag 0 B 3 ms fit; 3 lag …`.
@@ -167,10 +167,10 @@ impl Replication {
     /// `group: 2 (Spread); …` of readers that lag.
     pub(crate) fn choices_text(&self) -> String {
         let choices = self.choices.lock();
-        let each = choices
+        choices
             .iter()
-            .map(|(group, (broker, reason))| format!("{group}: {broker} ({reason:?})"));
-        each.collect::<Vec<_>>().join("; ")
+            .map(|(group, (broker, reason))| format!("{group}: {broker} ({reason:?})"))
+            .join("; ")
     }
 
     /// Whether this broker does its part in the group.

@@ -21,7 +21,7 @@ const READ_BYTES_MAX: usize = 256 << 20;
 const RECORD_BYTES: usize = 2048;
 const ALL_QUEUES: Range<u32> = 0..u32::MAX;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Tally<'a> {
     /// `None` for the whole broker.
     pub(crate) topic: Option<&'a str>,
@@ -37,10 +37,7 @@ impl<'a> Tally<'a> {
         Self {
             topic,
             queues,
-            newest_at: None,
-            counts: BTreeMap::new(),
-            problems: BTreeMap::new(),
-            read_bytes: 0,
+            ..Self::default()
         }
     }
 

@@ -4,6 +4,7 @@
 //! here is within every limit of a broker's record.
 
 use bytes::Bytes;
+use itertools::Itertools as _;
 use rmq_protocol::message::properties::{self, names};
 use rmq_protocol::message::{batch, sys_flag};
 use rmq_types::{Timestamp, limits};
@@ -79,18 +80,12 @@ impl Batch {
             return Err(Refusal::new(Code::BadRequest, text));
         }
         // A batch lies in one queue, and each message group has its own.
-        if messages
-            .windows(2)
-            .any(|pair| pair[0].sharding_key != pair[1].sharding_key)
-        {
+        if !messages.iter().map(|one| &one.sharding_key).all_equal() {
             let text = "all messages of a batch must have the same message group";
             return Err(Refusal::new(Code::BadRequest, text));
         }
         // It has one flag too: consumers would unpack a plain body, or take a packed one for plain.
-        if messages
-            .windows(2)
-            .any(|pair| pair[0].sys_flag != pair[1].sys_flag)
-        {
+        if !messages.iter().map(|one| one.sys_flag).all_equal() {
             let text = "all messages of a batch must have the same body encoding";
             return Err(Refusal::new(Code::BadRequest, text));
         }
@@ -151,9 +146,7 @@ fn outgoing(message: Message, topic: &str, bounds: Bounds) -> Result<Outgoing, R
     }
     check_user(&message.user_properties, &system)?;
     let mut text = Vec::with_capacity(256);
-    let mut users: Vec<_> = message.user_properties.iter().collect();
-    users.sort();
-    for (name, value) in users {
+    for (name, value) in message.user_properties.iter().sorted() {
         properties::push(&mut text, name, value.as_bytes());
     }
     push_system(&mut text, &system, topic, bounds)?;

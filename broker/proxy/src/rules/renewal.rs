@@ -99,7 +99,7 @@ pub(crate) enum Taken {
 }
 
 /// Whose message a handle is: the client's first handle in the entries of its owner.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Renewals {
     owners: HashMap<Owner, HashMap<String, Entry>>,
     /// See [`Renewals::held`].
@@ -113,11 +113,8 @@ pub(crate) struct Renewals {
 impl Renewals {
     pub(crate) fn new(max: usize) -> Self {
         Self {
-            owners: HashMap::new(),
-            held: HashMap::new(),
-            shares: HashMap::new(),
-            count: 0,
             max,
+            ..Self::default()
         }
     }
 
@@ -295,15 +292,8 @@ impl Renewals {
     /// Takes out all messages of a client that is gone, and gives those that it worked on. What a
     /// broker is asked about, and what the client was done with, comes again when its time has passed.
     pub(crate) fn leave(&mut self, client: &str) -> Vec<(Owner, Kept)> {
-        let owners: Vec<Owner> = self
-            .owners
-            .keys()
-            .filter(|owner| owner.client == client)
-            .cloned()
-            .collect();
         let mut left = Vec::new();
-        for owner in owners {
-            let entries = self.owners.remove(&owner).unwrap_or_default();
+        for (owner, entries) in self.owners.extract_if(|owner, _| owner.client == client) {
             self.count -= entries.len();
             let open = entries.into_values();
             let open = open.filter(|entry| !entry.busy && !entry.over);

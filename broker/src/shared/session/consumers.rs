@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use itertools::Itertools as _;
 use rmq_protocol::{
     body::{ConsumeFromWhere, ConsumeType, ConsumerData, MessageModel, SubscriptionData},
     remoting::Language,
@@ -313,16 +314,10 @@ impl<C: Clone> Consumers<C> {
     /// Client ids of a group's members, each once, sorted.
     #[must_use]
     pub(crate) fn client_ids(&self, group: &str) -> Vec<String> {
-        let mut ids: Vec<String> = self
-            .groups
-            .get(group)
-            .into_iter()
-            .flat_map(|group| group.members.values())
-            .map(|member| member.client_id.clone())
-            .collect();
-        ids.sort();
-        ids.dedup();
-        ids
+        let group = self.groups.get(group).into_iter();
+        let members = group.flat_map(|group| group.members.values());
+        let ids = members.map(|member| member.client_id.clone());
+        ids.sorted().dedup().collect()
     }
 
     /// The members to tell now that their group has changed.

@@ -126,21 +126,13 @@ impl IndexFile {
     }
 
     fn i32(&self, at: usize) -> i32 {
-        let bytes = self
-            .pages
-            .bytes()
-            .get(at..at + 4)
-            .and_then(|part| part.try_into().ok());
-        bytes.map_or(0, i32::from_be_bytes)
+        let rest = self.pages.bytes().get(at..).unwrap_or_default();
+        rest.first_chunk().copied().map_or(0, i32::from_be_bytes)
     }
 
     fn i64(&self, at: usize) -> i64 {
-        let bytes = self
-            .pages
-            .bytes()
-            .get(at..at + 8)
-            .and_then(|part| part.try_into().ok());
-        bytes.map_or(0, i64::from_be_bytes)
+        let rest = self.pages.bytes().get(at..).unwrap_or_default();
+        rest.first_chunk().copied().map_or(0, i64::from_be_bytes)
     }
 
     fn set(&mut self, at: usize, value: &[u8]) {

@@ -40,14 +40,8 @@ impl Server {
         };
         let mut child = Command::new(program)
             .args(before)
-            .args([
-                "floor",
-                "--addr",
-                "127.0.0.1:0",
-                "--until-stdin-ends",
-                "--flush",
-                flush,
-            ])
+            .args(["floor", "--addr", "127.0.0.1:0", "--until-stdin-ends"])
+            .args(["--flush", flush])
             .arg("--size")
             .arg(args.message.size.to_string())
             .arg("--file")
@@ -101,7 +95,7 @@ impl Server {
                 start.elapsed() < READY_MAX,
                 "timed out waiting for the broker to listen on {addr}"
             );
-            rest(Duration::from_millis(20));
+            std::thread::park_timeout(Duration::from_millis(20));
         }
         Ok(server)
     }
@@ -118,13 +112,9 @@ impl Drop for Server {
             if !matches!(self.child.try_wait(), Ok(None)) {
                 return;
             }
-            rest(Duration::from_millis(20));
+            std::thread::park_timeout(Duration::from_millis(20));
         }
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-fn rest(time: Duration) {
-    std::thread::park_timeout(time);
 }

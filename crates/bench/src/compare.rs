@@ -12,6 +12,7 @@ use anyhow::{Context, Result, ensure};
 use serde::Serialize;
 
 use crate::child::Server;
+use crate::control::resolve;
 use crate::report::{Report, new_table, thousands};
 use crate::{CompareArgs, Output, Workload};
 pub use figures::Comparison;
@@ -37,7 +38,7 @@ struct Outcome {
 /// `bench compare`.
 pub(crate) fn run(args: &CompareArgs, output: Output) -> Result<()> {
     ensure!(args.rounds > 0, "--rounds must be at least 1");
-    let mut ours = Side::new(args, &address(args), &args.broker, args.load.pid)?;
+    let mut ours = Side::new(args, resolve(&address(args))?, &args.broker, args.load.pid);
     let command = args.command.as_deref();
     let broker = command
         .map(|command| Server::command(command, ours.addr))
@@ -47,7 +48,8 @@ pub(crate) fn run(args: &CompareArgs, output: Output) -> Result<()> {
     }
     let (reference, floor) = if let Some(against) = &args.against {
         let broker = args.against_broker.as_ref().unwrap_or(&args.broker);
-        (Side::new(args, against, broker, args.against_pid)?, None)
+        let addr = resolve(against)?;
+        (Side::new(args, addr, broker, args.against_pid), None)
     } else {
         let (floor, addr) = Server::floor(args)?;
         (Side::floor(args, addr, floor.pid()), Some(floor))
@@ -99,10 +101,7 @@ fn measure(args: &CompareArgs, ours: &Side, reference: &Side) -> Result<Outcome>
     );
     let runs: Vec<_> = pairs.iter().map(|pair| pair.ours.clone()).collect();
     Ok(Outcome {
-        title: runs
-            .first()
-            .map(|run| run.title.clone())
-            .unwrap_or_default(),
+        title: runs[0].title.clone(),
         ours: ours.addr.to_string(),
         reference: reference.name(),
         pairs: pairs.len(),

@@ -179,4 +179,9 @@ impl Control {
             })
             .collect()
     }
+
+    /// The sum of the end offsets of all queues.
+    pub(crate) fn stored(&mut self, topics: &[String], queues: u32) -> Result<i64> {
+        Ok(self.max_offsets(topics, queues)?.iter().sum())
+    }
 }

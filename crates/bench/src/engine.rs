@@ -34,7 +34,9 @@ pub(crate) trait Traffic {
     fn request(&mut self, lane: usize, opaque: i32, out: &mut Vec<u8>);
 
     /// Takes an answer: the messages it stands for, or `None` if it is a failure.
-    fn answer(&mut self, lane: usize, reply: &Reply<'_>) -> Option<u64>;
+    fn answer(&mut self, _lane: usize, reply: &Reply<'_>) -> Option<u64> {
+        (reply.code == 0).then_some(1)
+    }
 
     /// Whether there is nothing left to do, which ends the measurement early.
     fn is_done(&self) -> bool {

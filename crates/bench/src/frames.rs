@@ -164,6 +164,16 @@ pub(crate) struct SendShape {
 }
 
 impl SendShape {
+    /// Requests that are born now.
+    pub(crate) fn new(batch: usize, size: usize, queues: u32) -> Self {
+        Self {
+            batch,
+            size,
+            born_at: crate::load::now_millis(),
+            queues,
+        }
+    }
+
     /// The body of a request: of one message, or of a whole batch.
     pub(crate) fn body(&self) -> Vec<u8> {
         self.body_changed_by(|_| {})

@@ -27,7 +27,7 @@ use crate::process::listener_of;
 use crate::report::Report;
 
 /// Milliseconds since the epoch.
-fn now_millis() -> i64 {
+pub(crate) fn now_millis() -> i64 {
     jiff::Timestamp::now().as_millisecond()
 }
 

@@ -5,6 +5,7 @@
 use std::collections::HashSet;
 use std::fs;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 /// What a process used up to a moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,10 +61,8 @@ pub(crate) fn listener_of(addr: SocketAddr) -> Option<u32> {
     let mut inodes = HashSet::new();
     for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
         let text = fs::read_to_string(table).unwrap_or_default();
-        inodes.extend(
-            text.lines()
-                .filter_map(|line| listening_inode(line, addr.port())),
-        );
+        let listening = |line| listening_inode(line, addr.port());
+        inodes.extend(text.lines().filter_map(listening).map(PathBuf::from));
     }
     if inodes.is_empty() {
         return None;
@@ -83,17 +82,13 @@ fn listening_inode(line: &str, port: u16) -> Option<String> {
     listens.then(|| fields.get(9).map(|inode| format!("socket:[{inode}]")))?
 }
 
-fn holds_socket(pid: u32, inodes: &HashSet<String>) -> bool {
+fn holds_socket(pid: u32, inodes: &HashSet<PathBuf>) -> bool {
     let Ok(files) = fs::read_dir(format!("/proc/{pid}/fd")) else {
         return false;
     };
     files
         .filter_map(|file| fs::read_link(file.ok()?.path()).ok())
-        .any(|target| {
-            target
-                .to_str()
-                .is_some_and(|target| inodes.contains(target))
-        })
+        .any(|target| inodes.contains(&target))
 }
 
 #[cfg(test)]

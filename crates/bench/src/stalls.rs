@@ -43,10 +43,8 @@ pub struct Stalls {
 pub(crate) struct Gaps {
     begun: u64,
     last: u64,
-    count: u64,
     longest: u64,
-    own_pauses: u64,
-    first: Vec<Gap>,
+    counted: Stalls,
 }
 
 impl Gaps {
@@ -64,9 +62,9 @@ impl Gaps {
         let gap = now.saturating_sub(self.last);
         self.longest = self.longest.max(gap);
         if gap > LIMIT_NANOS {
-            self.count += 1;
-            if self.first.len() < KEPT {
-                self.first.push(Gap {
+            self.counted.gaps += 1;
+            if self.counted.first_gaps.len() < KEPT {
+                self.counted.first_gaps.push(Gap {
                     at_seconds: self.last.saturating_sub(self.begun) as f64 / 1e9,
                     millis: gap as f64 / 1e6,
                 });
@@ -78,7 +76,7 @@ impl Gaps {
     /// The generator was to run at `due` and ran at `now`.
     pub(crate) fn ran(&mut self, due: u64, now: u64) {
         if now.saturating_sub(due) > LIMIT_NANOS {
-            self.own_pauses += 1;
+            self.counted.own_pauses += 1;
         }
     }
 
@@ -86,15 +84,13 @@ impl Gaps {
     pub(crate) fn stalls(&self, latency: &Histogram<u64>) -> Stalls {
         Stalls {
             limit_millis: LIMIT_NANOS as f64 / 1e6,
-            gaps: self.count,
             longest_gap_millis: self.longest as f64 / 1e6,
-            first_gaps: self.first.clone(),
             slow_requests: latency
                 .iter_recorded()
                 .filter(|step| step.value_iterated_to() > LIMIT_NANOS)
                 .map(|step| step.count_since_last_iteration())
                 .sum(),
-            own_pauses: self.own_pauses,
+            ..self.counted.clone()
         }
     }
 }

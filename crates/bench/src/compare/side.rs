@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use anyhow::{Context, Result, bail};
 use rmq_protocol::remoting::{Command, request_code};
 
-use crate::control::{Control, resolve};
+use crate::control::Control;
 use crate::frames::topic_names;
 use crate::load;
 use crate::report::Report;
@@ -31,12 +31,12 @@ impl<'a> Side<'a> {
     /// A server at an address.
     pub(super) fn new(
         args: &'a CompareArgs,
-        addr: &str,
+        addr: SocketAddr,
         broker: &'a str,
         pid: Option<u32>,
-    ) -> Result<Self> {
-        Ok(Self {
-            addr: resolve(addr)?,
+    ) -> Self {
+        Self {
+            addr,
             load: LoadArgs {
                 pid,
                 ..args.load.clone()
@@ -44,20 +44,14 @@ impl<'a> Side<'a> {
             args,
             broker,
             is_floor: false,
-        })
+        }
     }
 
     /// The floor broker.
     pub(super) fn floor(args: &'a CompareArgs, addr: SocketAddr, pid: u32) -> Self {
         Self {
-            addr,
-            load: LoadArgs {
-                pid: Some(pid),
-                ..args.load.clone()
-            },
-            args,
-            broker: &args.broker,
             is_floor: true,
+            ..Self::new(args, addr, &args.broker, Some(pid))
         }
     }
 

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use hdrhistogram::Histogram;
 use mio::{Events, Poll, Token};
 
-use super::{now_millis, pop::Pops, pull::pull_template};
+use super::{pop::Pops, pull::pull_template};
 use crate::LatencyArgs;
 use crate::conn::{Conn, SCRATCH_BYTES};
 use crate::control::{Control, resolve};
@@ -207,17 +207,8 @@ pub(crate) fn run(args: &LatencyArgs) -> Result<Report> {
     let topics = [args.topic.clone()];
     control.create_topics(&topics, 1, |_| {})?;
     control.create_group(&args.group)?;
-    let offset = control
-        .max_offsets(&topics, 1)?
-        .first()
-        .copied()
-        .unwrap_or(0);
-    let shape = SendShape {
-        batch: 1,
-        size: args.size,
-        born_at: now_millis(),
-        queues: 1,
-    };
+    let offset = control.stored(&topics, 1)?;
+    let shape = SendShape::new(1, args.size, 1);
     let body = bytes::Bytes::from(shape.body());
     let mut probe = Probe {
         args,

@@ -8,11 +8,11 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use rmq_protocol::lite;
 
-use super::{describe, now_millis, plan};
+use super::{describe, plan};
 use crate::control::{Control, create_topic, resolve};
 use crate::engine::{self, Plan, Traffic};
 use crate::frames::{SendShape, Template};
-use crate::reply::{self, Reply};
+use crate::reply;
 use crate::report::Report;
 use crate::{LiteArgs, LitePart};
 
@@ -68,10 +68,6 @@ impl Traffic for Sends {
         template.write_body(&self.body, out);
         self.sent += 1;
     }
-
-    fn answer(&mut self, _lane: usize, reply: &Reply<'_>) -> Option<u64> {
-        (reply.code == 0).then_some(1)
-    }
 }
 
 /// `bench lite`.
@@ -93,12 +89,7 @@ pub(crate) fn run(args: &LiteArgs) -> Result<Report> {
             ..plan
         };
     }
-    let shape = SendShape {
-        batch: 1,
-        size,
-        born_at: now_millis(),
-        queues: args.queues,
-    };
+    let shape = SendShape::new(1, size, args.queues);
     let measured = engine::run(&plan, &mut Sends::new(&args.topic, &shape, count));
     let measured = measured.context("sending")?;
     Ok(plan.report(&measured))

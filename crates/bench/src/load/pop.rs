@@ -237,12 +237,10 @@ pub(crate) fn measure(args: &PullArgs) -> Result<Report> {
 pub(super) fn broker_name(addr: std::net::SocketAddr) -> Result<String> {
     let asked = Command::request(request_code::GET_BROKER_CONFIG);
     let answer = Control::connect(addr)?.call(asked)?;
-    let text = String::from_utf8_lossy(&answer.body).into_owned();
+    let text = String::from_utf8_lossy(&answer.body);
     let mut lines = text.lines();
-    let name = lines.find_map(|line| line.strip_prefix("brokerName="));
-    Ok(name
-        .context("the broker did not report its name")?
-        .to_owned())
+    let name = lines.find_map(|line| line.strip_prefix("brokerName=").map(str::to_owned));
+    name.context("the broker did not report its name")
 }
 
 #[cfg(test)]

@@ -165,10 +165,7 @@ pub(crate) fn measure(args: &PullArgs) -> Result<Report> {
     let topics = topic_names(&message.topic, message.topics);
     let cursors = (0..load.connections * load.inflight)
         .map(|lane| Cursor {
-            topic: topics
-                .get(lane / message.queues as usize % topics.len())
-                .cloned()
-                .unwrap_or_default(),
+            topic: topics[lane / message.queues as usize % topics.len()].clone(),
             queue: (lane % message.queues as usize) as u32,
             offset: 0,
         })

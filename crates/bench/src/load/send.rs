@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
 
-use super::{describe, now_millis, plan, transaction};
+use super::{describe, plan, transaction};
 use crate::control::{Control, resolve};
 use crate::engine::{self, Plan, Traffic};
 use crate::frames::{SendShape, Template, topic_names};
@@ -57,12 +57,7 @@ impl Sends {
             message.queues > 0 && message.batch > 0,
             "--queues and --batch must be at least 1"
         );
-        let shape = SendShape {
-            batch: message.batch,
-            size: message.size,
-            born_at: now_millis(),
-            queues: message.queues,
-        };
+        let shape = SendShape::new(message.batch, message.size, message.queues);
         let body = body(&shape);
         let queues = 0..message.queues;
         let templates = queues
@@ -112,12 +107,12 @@ pub(crate) fn run(args: &SendArgs) -> Result<Report> {
     }
     let before = args
         .verify
-        .then(|| control.max_offsets(&topics, message.queues))
+        .then(|| control.stored(&topics, message.queues))
         .transpose()?;
     let mut report = measure(addr, &args.load, message, args.random)?;
     if let Some(before) = before {
-        let after = Control::connect(addr)?.max_offsets(&topics, message.queues)?;
-        report.stored = Some(after.iter().sum::<i64>() - before.iter().sum::<i64>());
+        let after = Control::connect(addr)?.stored(&topics, message.queues)?;
+        report.stored = Some(after - before);
     }
     Ok(report)
 }

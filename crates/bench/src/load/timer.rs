@@ -19,7 +19,6 @@ use crate::engine::{self, Measured, Plan, Traffic};
 use crate::frames::{SendShape, Template};
 use crate::process::{listener_of, usage};
 use crate::progress::Progress;
-use crate::reply::Reply;
 use crate::report::Report;
 
 const GROUP: &str = "bench-consumer";
@@ -43,13 +42,7 @@ struct TimerSends<'a> {
 
 impl<'a> TimerSends<'a> {
     fn new(args: &'a TimerArgs) -> Result<Self> {
-        let born_at = now_millis();
-        let shape = SendShape {
-            batch: 1,
-            size: args.size,
-            born_at,
-            queues: 1,
-        };
+        let shape = SendShape::new(1, args.size, 1);
         let body = bytes::Bytes::from(shape.body());
         let time = format!("{}\\u0001{PLACEHOLDER}\\u0002", names::TIMER_DELIVER_MS);
         let template = shape.template_with(&args.topic, 0, body.len(), &time);
@@ -64,7 +57,7 @@ impl<'a> TimerSends<'a> {
             template,
             due_at,
             body,
-            born_at,
+            born_at: shape.born_at,
             sent: 0,
         })
     }
@@ -91,10 +84,6 @@ impl Traffic for TimerSends<'_> {
         self.template.write_body(&self.body, out);
         self.sent += 1;
     }
-
-    fn answer(&mut self, _lane: usize, reply: &Reply<'_>) -> Option<u64> {
-        (reply.code == 0).then_some(1)
-    }
 }
 
 /// `bench timer`: the report of the sends, then that of the deliveries.
@@ -103,7 +92,7 @@ pub(crate) fn run(args: &TimerArgs) -> Result<Vec<Report>> {
     let mut control = Control::connect(addr)?;
     control.create_topics(std::slice::from_ref(&args.topic), 1, |_| {})?;
     control.create_group(GROUP)?;
-    let first = queue_end(&mut control, args)?;
+    let first = control.stored(std::slice::from_ref(&args.topic), 1)?;
     let TimerArgs {
         size,
         connections,
@@ -146,19 +135,13 @@ pub(crate) fn run(args: &TimerArgs) -> Result<Vec<Report>> {
     Ok(reports)
 }
 
-fn queue_end(control: &mut Control, args: &TimerArgs) -> Result<i64> {
-    Ok(control
-        .max_offsets(std::slice::from_ref(&args.topic), 1)?
-        .iter()
-        .sum())
-}
-
 /// Waits until the queue reaches `expected` or stops growing, and returns its end.
 fn wait(control: &mut Control, sends: &TimerSends<'_>, expected: i64) -> Result<i64> {
     let mut progress = Progress::new("waiting for timers");
+    let topics = std::slice::from_ref(&sends.args.topic);
     let (mut end, mut active_until) = (0, sends.due(sends.args.count.into()));
     loop {
-        let previous = std::mem::replace(&mut end, queue_end(control, sends.args)?);
+        let previous = std::mem::replace(&mut end, control.stored(topics, 1)?);
         if end > previous {
             active_until = active_until.max(now_millis());
         }

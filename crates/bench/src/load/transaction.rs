@@ -62,10 +62,6 @@ impl Traffic for Remaining {
             commit.write(opaque, 0, out);
         }
     }
-
-    fn answer(&mut self, _lane: usize, reply: &Reply<'_>) -> Option<u64> {
-        (reply.code == 0).then_some(1)
-    }
 }
 
 /// Runs the plan, and leaves no transaction open.

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::clients::{Clients, frame};
 use crate::ScaleKind;
 use crate::frames::{SendShape, Template};
-use crate::load::{now_millis, pull::pull_template};
+use crate::load::pull::pull_template;
 
 /// Readers wait on queue 0. Nobody reads queue 1.
 pub(super) const QUEUES: u32 = 2;
@@ -86,12 +86,7 @@ impl Scenario<'_> {
     }
 
     fn send(&self, producer: &mut Clients, queue: u32) -> Result<Duration> {
-        let shape = SendShape {
-            batch: 1,
-            size: self.size,
-            born_at: now_millis(),
-            queues: QUEUES,
-        };
+        let shape = SendShape::new(1, self.size, QUEUES);
         let body = Bytes::from(shape.body());
         let template = shape.template(self.topic, queue, body.len());
         let start = Instant::now();

@@ -7,10 +7,7 @@ use std::collections::BTreeMap;
 use rmq_protocol::{
     body::{Activity, ConsumeStats, GroupActivity, ProducerTable, TopicBacklog, VisibleNames},
     header::{GET_ACTIVITY, GET_VISIBLE_NAMES},
-    remoting::{
-        Command, request_code,
-        response_code::{NO_PERMISSION, REQUEST_CODE_NOT_SUPPORTED},
-    },
+    remoting::{Command, request_code, response_code::NO_PERMISSION},
 };
 
 use crate::{AdminClient, AskError};
@@ -20,9 +17,7 @@ impl AdminClient {
     pub async fn activity_at(&self, addr: &str) -> Result<Activity, AskError> {
         let request = Command::request(GET_ACTIVITY);
         match self.fetch(addr, request, Activity::from_json).await {
-            Err(error) if error.code() == Some(REQUEST_CODE_NOT_SUPPORTED) => {
-                self.activity_from_tables(addr).await
-            }
+            Err(error) if error.is_unsupported() => self.activity_from_tables(addr).await,
             outcome => outcome,
         }
     }
@@ -55,7 +50,7 @@ impl AdminClient {
     pub async fn visible_names_at(&self, addr: &str) -> Result<VisibleNames, AskError> {
         let request = Command::request(GET_VISIBLE_NAMES);
         match self.fetch(addr, request, VisibleNames::from_json).await {
-            Err(error) if error.code() == Some(REQUEST_CODE_NOT_SUPPORTED) => {}
+            Err(error) if error.is_unsupported() => {}
             outcome => return outcome,
         }
         // A Java broker shows a user its whole tables or nothing.

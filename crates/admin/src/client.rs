@@ -121,12 +121,7 @@ impl AdminClient {
     /// Asks one address; only success is an answer.
     pub(crate) async fn ask(&self, addr: &str, cmd: Command) -> Result<Command, AskError> {
         let request = cmd.code;
-        let answer = self.exchange(addr, cmd).await?;
-        if answer.code == response_code::SUCCESS {
-            Ok(answer)
-        } else {
-            Err(refused(addr, request, answer))
-        }
+        accepted(addr, request, self.exchange(addr, cmd).await?)
     }
 
     /// As [`Self::ask`], for a request whose response carries nothing.
@@ -173,9 +168,7 @@ impl AdminClient {
         read: impl Fn(&[u8]) -> Result<T, JsonError>,
     ) -> Result<(String, T), NameServerError> {
         let (addr, answer) = self.ask_name_servers(cmd).await?;
-        if answer.code != response_code::SUCCESS {
-            return Err(NameServerError::Refused(refused(&addr, cmd.code, answer)));
-        }
+        let answer = accepted(&addr, cmd.code, answer).map_err(NameServerError::Refused)?;
         let body = body(&addr, cmd.code, &answer, read).map_err(NameServerError::Refused)?;
         Ok((addr, body))
     }
@@ -184,6 +177,14 @@ impl AdminClient {
 /// A request with a typed header.
 pub(crate) fn request(code: i32, header: &impl EncodeHeader) -> Command {
     Command::request(code).with_header(header)
+}
+
+/// The answer, unless it is a refusal.
+pub(crate) fn accepted(addr: &str, request: i32, answer: Command) -> Result<Command, AskError> {
+    match answer.code {
+        response_code::SUCCESS => Ok(answer),
+        _ => Err(refused(addr, request, answer)),
+    }
 }
 
 pub(crate) fn refused(addr: &str, request: i32, answer: Command) -> AskError {

@@ -17,7 +17,7 @@ use rmq_types::{GroupName, QueueOffset, Timestamp, TopicName, pop::PopTopic, sys
 use crate::{
     AdminClient, AskError, Found, Message, MessageFilter, Queue, ReadError,
     answers::in_parallel,
-    client::{body, refused, request},
+    client::{accepted, body, request},
     offset::wire,
 };
 
@@ -190,15 +190,8 @@ impl AdminClient {
             .await;
         let result = response
             .map_err(AskError::from)
-            .and_then(|response| match response.code {
-                response_code::SUCCESS => body(
-                    addr,
-                    code,
-                    &response,
-                    ConsumeMessageDirectlyResult::from_json,
-                ),
-                _ => Err(refused(addr, code, response)),
-            });
+            .and_then(|it| accepted(addr, code, it))
+            .and_then(|it| body(addr, code, &it, ConsumeMessageDirectlyResult::from_json));
         let is_refusal = |code| code != response_code::CONSUME_MSG_TIMEOUT;
         match result {
             Ok(result) => Ok(Consumed {
@@ -356,7 +349,7 @@ impl AdminClient {
     ) -> Result<Option<QueueDelivery>, AskError> {
         let request = request(GET_DELIVERY, header);
         match self.fetch(addr, request, QueueDelivery::from_json).await {
-            Err(error) if error.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED) => {}
+            Err(error) if error.is_unsupported() => {}
             delivery => return delivery.map(Some),
         }
         let topic = TopicName::parse(&header.topic).ok();

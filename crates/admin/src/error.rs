@@ -109,15 +109,10 @@ impl AskError {
     /// The response code, if a server refused.
     #[must_use]
     pub fn code(&self) -> Option<i32> {
-        match self {
-            Self::Refused { code, .. } => Some(*code),
-            Self::NoAnswer(_)
-            | Self::Header { .. }
-            | Self::Body { .. }
-            | Self::Record { .. }
-            | Self::Properties { .. }
-            | Self::NoMaster { .. } => None,
-        }
+        let Self::Refused { code, .. } = self else {
+            return None;
+        };
+        Some(*code)
     }
 
     /// True when the server denied the request for lack of a permission.

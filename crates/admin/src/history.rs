@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use rmq_protocol::{
     body::{Expression, GroupHistory, MessageModel, ResentRange, Subscriptions},
     header::{ConsumerGroupHeader, GET_GROUP_HISTORY, MARK_RESENT, MarkResent},
-    remoting::response_code::REQUEST_CODE_NOT_SUPPORTED,
 };
 use rmq_types::GroupName;
 
@@ -54,9 +53,7 @@ impl AdminClient {
         };
         let request = request(GET_GROUP_HISTORY, &header);
         match self.fetch(addr, request, GroupHistory::from_json).await {
-            Err(error) if error.code() == Some(REQUEST_CODE_NOT_SUPPORTED) => {
-                Ok(GroupHistory::default())
-            }
+            Err(error) if error.is_unsupported() => Ok(GroupHistory::default()),
             history => history,
         }
     }
@@ -124,7 +121,7 @@ impl AdminClient {
             offset: wire(letter.message.queue_offset),
         };
         match self.ask(&addr, request(MARK_RESENT, &header)).await {
-            Err(error) if error.code() != Some(REQUEST_CODE_NOT_SUPPORTED) => Err(error.into()),
+            Err(error) if !error.is_unsupported() => Err(error.into()),
             _ => Ok(()),
         }
     }

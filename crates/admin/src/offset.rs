@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** an offset that goes out is not negative; one that comes in negative means "none".
 
+use itertools::Itertools as _;
 use rmq_protocol::{
     body::ResetOffsetBody,
     header::{
@@ -205,13 +206,9 @@ impl AdminClient {
         }
         let set = body(addr, code, &answer, ResetOffsetBody::from_json)?;
 
-        let mut offsets: Vec<_> = set
-            .offset_table
-            .into_iter()
-            .map(|(key, offset)| (Queue::from(key), offset))
-            .collect();
-        offsets.sort();
-        Ok(ResetOutcome(offsets))
+        let offsets = set.offset_table.into_iter();
+        let offsets = offsets.map(|(key, offset)| (Queue::from(key), offset));
+        Ok(ResetOutcome(offsets.sorted().collect()))
     }
 }
 

@@ -108,14 +108,12 @@ impl GroupProgress {
     /// Every member, each once: members connect to every broker.
     #[must_use]
     pub fn members(&self) -> Vec<&Connection> {
-        let mut members: Vec<_> = self
-            .brokers
+        self.brokers
             .successes()
             .flat_map(|(_, progress)| &progress.members.connections)
-            .collect();
-        members.sort_by(|a, b| a.client_id.cmp(&b.client_id));
-        members.dedup_by(|a, b| a.client_id == b.client_id);
-        members
+            .sorted_by(|a, b| a.client_id.cmp(&b.client_id))
+            .dedup_by(|a, b| a.client_id == b.client_id)
+            .collect()
     }
 }
 

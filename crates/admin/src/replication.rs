@@ -5,7 +5,7 @@ use std::time::Duration;
 use rmq_protocol::{
     body::{EpochEntryCache, HaRuntimeInfo},
     header::{FENCE_WRITES, FenceWrites, FenceWritesResponse},
-    remoting::{Command, request_code, response_code},
+    remoting::{Command, request_code},
 };
 use rmq_types::BrokerName;
 
@@ -53,7 +53,7 @@ impl AdminClient {
         };
         let answer = self.ask(addr, request(FENCE_WRITES, &header)).await;
         if let Err(error) = &answer
-            && error.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED)
+            && error.is_unsupported()
         {
             return self.hold_back_sends(addr, fence.millis).await;
         }

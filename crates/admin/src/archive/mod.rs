@@ -14,7 +14,7 @@ use rmq_protocol::{
     header::{
         FLUSH_ARCHIVE, GET_ARCHIVE_STATUS, PUT_ARCHIVE_MANIFEST, SEAL_ARCHIVE, UNSEAL_ARCHIVE,
     },
-    remoting::{Command, response_code},
+    remoting::Command,
 };
 
 pub use self::{
@@ -87,9 +87,7 @@ impl AdminClient {
     pub async fn archive_status(&self, addr: &str) -> Result<Option<ArchiveStatus>, AskError> {
         match self.archive_request(addr, GET_ARCHIVE_STATUS).await {
             Ok(status) => Ok(Some(status).filter(|status| !status.url.is_empty())),
-            Err(error) if error.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED) => {
-                Ok(None)
-            }
+            Err(error) if error.is_unsupported() => Ok(None),
             Err(error) => Err(error),
         }
     }

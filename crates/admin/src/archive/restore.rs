@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** pure. A restore is complete, and a standby sealed, only if every group says so.
 
+use itertools::Itertools as _;
 use rmq_protocol::body::{ArchiveGap, ArchiveProblem, RestorePhase, RestoreStatus};
 
 use super::Report;
@@ -215,13 +216,8 @@ impl RestoreView {
     /// What the person who restores should know, each note once.
     #[must_use]
     pub fn notes(&self) -> Vec<&str> {
-        let mut notes = Vec::new();
-        for note in self.statuses().flat_map(|status| &status.notes) {
-            if !notes.contains(&note.as_str()) {
-                notes.push(note.as_str());
-            }
-        }
-        notes
+        let notes = self.statuses().flat_map(|status| &status.notes);
+        notes.map(String::as_str).unique().collect()
     }
 
     /// The statuses of the groups that gave one.

@@ -13,9 +13,7 @@ impl Controllers {
     pub async fn config(&self) -> Result<ConfigMap, ControllerError> {
         let code = request_code::GET_CONTROLLER_CONFIG;
         let command = Command::request(code);
-        let (leader, answer) = self
-            .ask_leader(&command, self.admin.options.timeout)
-            .await?;
+        let (leader, answer) = self.ask(&command).await?;
         java_properties::parse_map(&answer.body).map_err(|source| {
             ControllerError::Leader(AskError::Properties {
                 addr: leader,
@@ -29,8 +27,6 @@ impl Controllers {
     pub async fn set_config(&self, keys: &ConfigMap) -> Result<(), ControllerError> {
         let command = Command::request(request_code::UPDATE_CONTROLLER_CONFIG)
             .with_body(java_properties::write(keys));
-        self.ask_leader(&command, self.admin.options.timeout)
-            .await
-            .map(drop)
+        self.ask(&command).await.map(drop)
     }
 }

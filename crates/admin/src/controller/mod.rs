@@ -26,7 +26,7 @@ use tokio::{
 use crate::{
     AdminClient, AskError,
     answers::in_parallel,
-    client::{body, fields, refused, request},
+    client::{accepted, body, fields, request},
     error::in_parentheses,
 };
 
@@ -222,6 +222,10 @@ impl Controllers {
         }
     }
 
+    async fn ask(&self, command: &Command) -> Result<(String, Command), ControllerError> {
+        self.ask_leader(command, self.admin.options.timeout).await
+    }
+
     async fn ask_leader_once(
         &self,
         command: &Command,
@@ -231,12 +235,8 @@ impl Controllers {
         let client = self.admin.client();
         let answer = client.call(&leader, command.clone(), patience).await;
         let answer = answer.map_err(|error| ControllerError::Leader(error.into()))?;
-        if answer.code == response_code::SUCCESS {
-            Ok((leader, answer))
-        } else {
-            let refusal = refused(&leader, command.code, answer);
-            Err(ControllerError::Leader(refusal))
-        }
+        let answer = accepted(&leader, command.code, answer).map_err(ControllerError::Leader)?;
+        Ok((leader, answer))
     }
 
     /// Master, members and sets of broker groups (code 1006). Unknown groups are left out. Without
@@ -248,9 +248,7 @@ impl Controllers {
         let code = request_code::CONTROLLER_GET_SYNC_STATE_DATA;
         let names: Vec<&str> = names.iter().map(BrokerName::as_str).collect();
         let command = Command::request(code).with_body(json_names(&names));
-        let (leader, answer) = self
-            .ask_leader(&command, self.admin.options.timeout)
-            .await?;
+        let (leader, answer) = self.ask(&command).await?;
         let info = body(&leader, code, &answer, BrokerReplicasInfo::from_json);
         let mut groups = info.map_err(ControllerError::Leader)?.replicas_info_table;
         groups.values_mut().for_each(waiting::skip_replaced);
@@ -269,9 +267,7 @@ impl Controllers {
             invoke_time: self.admin.options.clock.now().millis(),
         };
         let command = request(request_code::CLEAN_BROKER_DATA, &header);
-        self.ask_leader(&command, self.admin.options.timeout)
-            .await
-            .map(drop)
+        self.ask(&command).await.map(drop)
     }
 }
 

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rmq_protocol::{
     body::{CutOver, MigrationPhase, MigrationStatus, ReplicasInfo},
     header::{ABORT_CUT_OVER, CUT_OVER, GET_MIGRATION_STATUS},
-    remoting::{Command, response_code},
+    remoting::Command,
 };
 use rmq_types::BrokerName;
 
@@ -70,9 +70,7 @@ impl AdminClient {
         let request = Command::request(GET_MIGRATION_STATUS);
         match self.fetch(addr, request, MigrationStatus::from_json).await {
             Ok(status) => Ok(Some(status).filter(|it| it.phase != MigrationPhase::None)),
-            Err(error) if error.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED) => {
-                Ok(None)
-            }
+            Err(error) if error.is_unsupported() => Ok(None),
             Err(error) => Err(error),
         }
     }

@@ -36,26 +36,19 @@ pub(crate) struct ConnectArgs {
 
 impl ConnectArgs {
     pub(crate) fn client(&self) -> anyhow::Result<AdminClient> {
-        let variable = || {
-            std::env::var(NAMESRV_VARIABLE)
-                .ok()
-                .filter(|text| !text.is_empty())
+        let variable = std::env::var(NAMESRV_VARIABLE).unwrap_or_default();
+        let (text, origin) = match self.namesrv.as_deref() {
+            Some(text) => (text, "--namesrv"),
+            None if variable.is_empty() => (NAMESRV_DEFAULT, "the default"),
+            None => (variable.as_str(), NAMESRV_VARIABLE),
         };
-        let (text, origin) = match (&self.namesrv, variable()) {
-            (Some(text), _) => (text.clone(), "--namesrv"),
-            (None, Some(text)) => (text, NAMESRV_VARIABLE),
-            (None, None) => (NAMESRV_DEFAULT.to_owned(), "the default"),
+        let addresses = parse_addresses(text).context(origin)?;
+        let options = AdminOptions {
+            timeout: Duration::from_secs(self.timeout),
+            security: self.security.resolve()?,
+            ..AdminOptions::default()
         };
-        let addresses = parse_addresses(&text).context(origin)?;
-        let timeout = Duration::from_secs(self.timeout);
-        Ok(AdminClient::new(
-            &addresses,
-            AdminOptions {
-                timeout,
-                security: self.security.resolve()?,
-                ..AdminOptions::default()
-            },
-        ))
+        Ok(AdminClient::new(&addresses, options))
     }
 
     pub(crate) fn output(&self) -> Output {

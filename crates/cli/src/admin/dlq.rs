@@ -224,14 +224,9 @@ struct OutcomeView<'a> {
     detail: &'a str,
 }
 
-impl OutcomeView<'_> {
-    /// Rows are printed as they come, so the columns have fixed widths.
-    fn line(&self) -> String {
-        visible(&format!(
-            "{:<32}  {:<8}  {}",
-            self.offset_id, self.outcome, self.detail
-        ))
-    }
+/// Rows are printed as they come, so the columns have fixed widths.
+fn outcome_line(offset_id: &str, outcome: &str, detail: &str) -> String {
+    visible(&format!("{offset_id:<32}  {outcome:<8}  {detail}"))
 }
 
 async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::Result<()> {
@@ -249,14 +244,7 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
     let (mut total, mut unconfirmed) = (0_u64, 0_u64);
     let mut report = |offset_id: &str, outcome: &RedriveOutcome, detail: &str| {
         if total == 0 && out == Output::Table {
-            write_line(
-                &OutcomeView {
-                    offset_id: "OFFSET-ID",
-                    outcome: "OUTCOME",
-                    detail: "DETAIL",
-                }
-                .line(),
-            )?;
+            write_line(&outcome_line("OFFSET-ID", "OUTCOME", "DETAIL"))?;
         }
         total += 1;
         unconfirmed += u64::from(!outcome.succeeded());
@@ -265,7 +253,7 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
             outcome: outcome.name(),
             detail,
         };
-        out.answer(&view, OutcomeView::line)
+        out.answer(&view, |_| outcome_line(offset_id, view.outcome, detail))
     };
     let topic = Search::dead_letters(&args.group)?.topic;
     for id in &args.id {

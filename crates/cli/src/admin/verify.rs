@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::{Context as _, bail};
 use rmq_admin::{AdminClient, BrokerRef, Verified, VerifyError, VerifyOptions};
-use rmq_protocol::{body::LogDamage, remoting::response_code};
+use rmq_protocol::body::LogDamage;
 use serde::Serialize;
 
 use super::{
@@ -175,9 +175,7 @@ impl LogView {
 
 fn explain(error: &VerifyError) -> String {
     match error {
-        VerifyError::Ask(cause)
-            if cause.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED) =>
-        {
+        VerifyError::Ask(cause) if cause.is_unsupported() => {
             "this broker cannot verify its log; upgrade it, or verify its store directory with \
              --store"
                 .into()

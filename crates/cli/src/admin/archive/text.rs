@@ -2,8 +2,7 @@
 //!
 //! **Invariant:** pure. What counts as a trouble is decided by [`ArchiveView`].
 
-use std::collections::BTreeSet;
-
+use itertools::Itertools as _;
 use rmq_admin::{
     ArchiveTrouble, ArchiveView, GroupArchive,
     text::{duration, size},
@@ -47,14 +46,13 @@ pub(super) fn screen(view: &ArchiveView) -> String {
     let notes = view.statuses().flat_map(|it| &it.notes);
     let notes = notes.map(|it| visible(it));
     let parts = [
-        Vec::from_iter(places.collect::<BTreeSet<_>>()).join("\n"),
+        places.sorted().dedup().join("\n"),
         table(head, view.groups.iter().map(row)),
         troubles(view).join("\n"),
-        Vec::from_iter(notes.collect::<BTreeSet<_>>()).join("\n"),
+        notes.sorted().dedup().join("\n"),
         summary(view),
     ];
-    let parts: Vec<_> = parts.into_iter().filter(|it| !it.is_empty()).collect();
-    parts.join("\n\n")
+    parts.into_iter().filter(|it| !it.is_empty()).join("\n\n")
 }
 
 fn row(group: &GroupArchive) -> [String; 9] {

@@ -246,16 +246,9 @@ impl Permission {
 }
 
 fn policies(plain: &PlainAccount, notes: &mut Notes<'_>) -> anyhow::Result<Vec<PolicyInfo>> {
-    let topics = Permission::parse(
-        plain.default_topic_perm.as_deref(),
-        "defaultTopicPerm",
-        notes,
-    );
-    let groups = Permission::parse(
-        plain.default_group_perm.as_deref(),
-        "defaultGroupPerm",
-        notes,
-    );
+    let mut parse = |word, key| Permission::parse(word, key, notes);
+    let topics = parse(plain.default_topic_perm.as_deref(), "defaultTopicPerm");
+    let groups = parse(plain.default_group_perm.as_deref(), "defaultGroupPerm");
     let mut named = named_permissions(plain, notes)?;
     named
         .entry(TRACE_TOPIC.to_owned())
@@ -267,15 +260,13 @@ fn policies(plain: &PlainAccount, notes: &mut Notes<'_>) -> anyhow::Result<Vec<P
         [true, false].map(|allow| permission.entry(resource, allow))
     });
     let defaults = [topics.entry("Topic:*", true), groups.entry("Group:*", true)];
+    let policy = |kind: &str, entries| PolicyInfo {
+        policy_type: Some(kind.to_owned()),
+        entries,
+    };
     let mut policies = vec![
-        PolicyInfo {
-            policy_type: Some("Custom".to_owned()),
-            entries: custom.flatten().collect(),
-        },
-        PolicyInfo {
-            policy_type: Some("Default".to_owned()),
-            entries: defaults.into_iter().flatten().collect(),
-        },
+        policy("Custom", custom.flatten().collect()),
+        policy("Default", defaults.into_iter().flatten().collect()),
     ];
     policies.retain(|policy| !policy.entries.is_empty());
     Ok(rmq_auth::Acl::new(&policies)?.policies())

@@ -5,6 +5,7 @@
 //! selectors count in whole, since a foreign line in one cuts pods off.
 
 use serde_json::Value;
+use std::iter::zip;
 
 /// Whether `live` holds everything that `wanted` says.
 #[must_use]
@@ -20,10 +21,7 @@ pub fn covers(wanted: &Value, live: &Value) -> bool {
         }),
         (Value::Array(wanted), Value::Array(live)) => {
             wanted.len() == live.len()
-                && wanted
-                    .iter()
-                    .zip(live)
-                    .all(|(wanted, live)| covers(wanted, live))
+                && zip(wanted, live).all(|(wanted, live)| covers(wanted, live))
         }
         _ => wanted == live,
     }
@@ -62,13 +60,12 @@ pub(super) fn projected(wanted: &Value, live: &Value) -> Value {
                 };
                 Some((key.clone(), part))
             })
-            .collect::<serde_json::Map<_, _>>()
-            .into(),
-        (Value::Array(wanted), Value::Array(live)) if wanted.len() == live.len() => wanted
-            .iter()
-            .zip(live)
-            .map(|(wanted, live)| projected(wanted, live))
             .collect(),
+        (Value::Array(wanted), Value::Array(live)) if wanted.len() == live.len() => {
+            zip(wanted, live)
+                .map(|(wanted, live)| projected(wanted, live))
+                .collect()
+        }
         _ => live.clone(),
     }
 }
@@ -87,13 +84,13 @@ pub fn difference(wanted: &Value, live: &Value) -> Option<String> {
                 None => (!is_empty(value)).then(|| key.clone()),
             })
         }
-        (Value::Array(wanted), Value::Array(live)) if wanted.len() == live.len() => wanted
-            .iter()
-            .zip(live)
-            .enumerate()
-            .find_map(|(index, (wanted, live))| {
-                difference(wanted, live).map(|rest| joined(&index.to_string(), &rest))
-            }),
+        (Value::Array(wanted), Value::Array(live)) if wanted.len() == live.len() => {
+            zip(wanted, live)
+                .enumerate()
+                .find_map(|(index, (wanted, live))| {
+                    difference(wanted, live).map(|rest| joined(&index.to_string(), &rest))
+                })
+        }
         _ => Some(String::new()),
     }
 }

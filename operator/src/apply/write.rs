@@ -199,13 +199,10 @@ impl Writer {
         uid: &str,
         params: DeleteParams,
     ) -> Result<(), ApplyError> {
-        let params = DeleteParams {
-            preconditions: Some(Preconditions {
-                uid: Some(uid.to_owned()),
-                resource_version: None,
-            }),
-            ..params
-        };
+        let params = params.preconditions(Preconditions {
+            uid: Some(uid.to_owned()),
+            resource_version: None,
+        });
         match within(kind, name, self.api(kind, namespace).delete(name, &params)).await {
             Ok(_) => tracing::info!(%kind, name, uid, "deleted"),
             Err(error) if error.is_not_found() => {}
@@ -253,14 +250,9 @@ impl Writer {
         mut part: Value,
     ) -> Result<(), ApplyError> {
         let resource = kind.resource();
-        if let Some(map) = part.as_object_mut() {
-            map.insert("apiVersion".to_owned(), Value::String(resource.api_version));
-            map.insert("kind".to_owned(), Value::String(resource.kind));
-            let metadata = map.entry("metadata").or_insert_with(|| json!({}));
-            if let Some(metadata) = metadata.as_object_mut() {
-                metadata.insert("name".to_owned(), Value::String(name.to_owned()));
-            }
-        }
+        part["apiVersion"] = json!(resource.api_version);
+        part["kind"] = json!(resource.kind);
+        part["metadata"]["name"] = json!(name);
 
         let params = PatchParams::apply(manager).force();
         let api = self.api(kind, namespace);

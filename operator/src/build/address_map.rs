@@ -3,10 +3,10 @@
 //! **Invariant:** servers mount it only with internal TLS, so an operator upgrade restarts no pod. A broker that
 //! is not in the map yet is reached at its advertised address.
 
-use super::pod::attach;
+use super::pod::{attach, config_volume};
 use super::security::variable;
 use super::{Build, Names, Object};
-use k8s_openapi::api::core::v1::{ConfigMapVolumeSource, PodTemplateSpec, Volume};
+use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_net::dial::ADDRESS_MAP_VARIABLE;
 use rmq_operator_api::{AdvertisedFrom, ListenerType};
@@ -51,15 +51,7 @@ impl Build<'_> {
         let Some(pod) = template.spec.as_mut().filter(|_| self.advertises_outside()) else {
             return;
         };
-        let volume = Volume {
-            name: VOLUME.to_owned(),
-            config_map: Some(ConfigMapVolumeSource {
-                name: self.names().address_map(),
-                optional: Some(true),
-                ..ConfigMapVolumeSource::default()
-            }),
-            ..Volume::default()
-        };
+        let volume = config_volume(VOLUME, self.names().address_map(), Some(true));
         let env = [variable(ADDRESS_MAP_VARIABLE, format!("{DIR}/{FILE}"))];
         attach(pod, volume, DIR, &env);
     }

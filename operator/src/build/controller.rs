@@ -10,6 +10,7 @@ use super::pod::{CONFIG_DIR, DATA_DIR, Pod, server_arguments};
 use super::set::{Set, claim};
 use super::{Build, CONTROLLER_PORT, Object};
 use crate::ha_keys;
+use itertools::Itertools as _;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
@@ -30,13 +31,10 @@ pub(super) fn config_map(build: &Build<'_>, owner: &OwnerReference) -> Object {
 /// What controller `ordinal` runs with.
 fn keys(build: &Build<'_>, ordinal: i32) -> Keys {
     let addresses = build.names().controller_addresses();
-    let peers: Vec<String> = addresses
-        .iter()
-        .enumerate()
-        .map(|(number, address)| format!("n{number}-{address}"))
-        .collect();
+    let peer = |(number, address)| format!("n{number}-{address}");
+    let peers = addresses.iter().enumerate().map(peer).join(";");
     let mut keys = Keys::from([
-        ("controllerDLegerPeers".to_owned(), peers.join(";")),
+        ("controllerDLegerPeers".to_owned(), peers),
         ("controllerDLegerSelfId".to_owned(), format!("n{ordinal}")),
     ]);
     let seeds = ha_keys::controller(&build.cluster.spec).into_iter();

@@ -9,6 +9,7 @@ use super::set::{Set, claim};
 use super::{Build, Object};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::ResourceExt as _;
 use rmq_operator_api::keys::{ANNOTATION_CONFIG_HASH, ANNOTATION_RESTART};
 use std::collections::BTreeMap;
 
@@ -76,11 +77,7 @@ impl Build<'_> {
 
     /// The cluster's restart token, if it has one.
     pub(super) fn restart_annotations(&self) -> BTreeMap<String, String> {
-        let asked = self.cluster.metadata.annotations.as_ref();
-        let token = asked.and_then(|annotations| annotations.get(ANNOTATION_RESTART));
-        token
-            .map(|token| (ANNOTATION_RESTART.to_owned(), token.clone()))
-            .into_iter()
-            .collect()
+        let token = self.cluster.annotations().get(ANNOTATION_RESTART);
+        BTreeMap::from_iter(token.map(|token| (ANNOTATION_RESTART.to_owned(), token.clone())))
     }
 }

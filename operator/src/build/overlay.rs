@@ -3,9 +3,9 @@
 //! **Invariant:** an overlay adds; it cannot take away a label, a volume or a restriction that the
 //! operator sets.
 
-use super::pod::{mount, resources};
+use super::pod::{config_volume, mount, resources};
 use k8s_openapi::api::core::v1::{
-    Affinity, ConfigMapVolumeSource, Container, EmptyDirVolumeSource, HostPathVolumeSource,
+    Affinity, Container, EmptyDirVolumeSource, HostPathVolumeSource,
     PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec, SELinuxOptions,
     SecretVolumeSource, Volume, VolumeMount,
 };
@@ -156,10 +156,7 @@ fn volume(extra: &ExtraVolume) -> Volume {
         ..Volume::default()
     };
     if let Some(name) = &extra.config_map {
-        volume.config_map = Some(ConfigMapVolumeSource {
-            name: name.clone(),
-            ..ConfigMapVolumeSource::default()
-        });
+        volume = config_volume(&volume.name, name.clone(), None);
     } else if let Some(name) = &extra.secret {
         volume.secret = Some(SecretVolumeSource {
             secret_name: Some(name.clone()),

@@ -16,7 +16,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use rmq_operator_api::{Identity, PodTemplate, ResourceAmounts, ResourcesSpec};
+use rmq_operator_api::{ByteQuantity, Identity, PodTemplate, ResourceAmounts, ResourcesSpec};
 use std::collections::BTreeMap;
 
 /// User and group of every process, unless the manifest names others.
@@ -129,35 +129,22 @@ impl Build<'_> {
             service_account_name: Some(self.names().role(pod.component)),
             termination_grace_period_seconds: Some(pod.grace_seconds),
             topology_spread_constraints: self.spread(pod),
-            volumes: pod.config_map.clone().map(|name| {
-                vec![Volume {
-                    name: CONFIG.to_owned(),
-                    config_map: Some(ConfigMapVolumeSource {
-                        name,
-                        ..ConfigMapVolumeSource::default()
-                    }),
-                    ..Volume::default()
-                }]
-            }),
+            volumes: (pod.config_map.clone()).map(|name| vec![config_volume(CONFIG, name, None)]),
             ..PodSpec::default()
         }
     }
 
     fn container(&self, pod: &Pod<'_>, pull_policy: &str) -> Container {
-        let mut ports = pod.ports.clone();
-        ports.push((HTTP_PORT_NAME, HTTP_PORT));
+        let ports = pod.ports.iter().chain(&[(HTTP_PORT_NAME, HTTP_PORT)]);
+        let ports = ports.map(|&(name, number)| container_port(name, number));
+        let config = (pod.config_map.iter()).map(|_| mount(CONFIG, CONFIG_DIR, true));
         Container {
             name: pod.component.as_str().to_owned(),
             image: Some(self.image()),
             image_pull_policy: Some(pull_policy.to_owned()),
             args: Some(pod.args.clone()),
             env: Some(environment()),
-            ports: Some(
-                ports
-                    .into_iter()
-                    .map(|(name, number)| container_port(name, number))
-                    .collect(),
-            ),
+            ports: Some(ports.collect()),
             startup_probe: Some(probe("/startupz", 1, 3, START_SECONDS_MAX)),
             readiness_probe: Some(probe("/readyz", 2, 3, 2)),
             liveness_probe: Some(probe("/livez", 10, 5, 6)),
@@ -171,14 +158,7 @@ impl Build<'_> {
                 read_only_root_filesystem: Some(true),
                 ..SecurityContext::default()
             }),
-            volume_mounts: Some(if pod.config_map.is_some() {
-                vec![
-                    mount(CONFIG, CONFIG_DIR, true),
-                    mount(DATA, DATA_DIR, false),
-                ]
-            } else {
-                vec![mount(DATA, DATA_DIR, false)]
-            }),
+            volume_mounts: Some(config.chain([mount(DATA, DATA_DIR, false)]).collect()),
             ..Container::default()
         }
     }
@@ -304,9 +284,7 @@ pub(super) fn resources(
         .collect();
     let limits = amounts(said.limits.as_ref());
     // What the manifest limits without a request must not be below what is asked by default.
-    for (name, amount) in &limits {
-        requests.insert(name.clone(), amount.clone());
-    }
+    requests.extend(limits.clone());
     requests.extend(amounts(said.requests.as_ref()));
     ResourceRequirements {
         limits: (!limits.is_empty()).then_some(limits),
@@ -319,20 +297,14 @@ fn amounts(said: Option<&ResourceAmounts>) -> BTreeMap<String, Quantity> {
     let Some(said) = said else {
         return BTreeMap::new();
     };
-    let text = |quantity: Option<String>| quantity.map(Quantity);
+    let bytes = |amount: Option<&ByteQuantity>| amount.map(ToString::to_string);
     [
-        ("cpu", text(said.cpu.as_ref().map(ToString::to_string))),
-        (
-            "memory",
-            text(said.memory.as_ref().map(ToString::to_string)),
-        ),
-        (
-            "ephemeral-storage",
-            text(said.ephemeral_storage.as_ref().map(ToString::to_string)),
-        ),
+        ("cpu", said.cpu.as_ref().map(ToString::to_string)),
+        ("memory", bytes(said.memory.as_ref())),
+        ("ephemeral-storage", bytes(said.ephemeral_storage.as_ref())),
     ]
     .into_iter()
-    .filter_map(|(name, amount)| Some((name.to_owned(), amount?)))
+    .filter_map(|(name, amount)| Some((name.to_owned(), Quantity(amount?))))
     .collect()
 }
 
@@ -376,6 +348,18 @@ pub(super) fn secret_volume(name: String, secret: String) -> Volume {
             default_mode: Some(0o440),
             secret_name: Some(secret),
             ..SecretVolumeSource::default()
+        }),
+        ..Volume::default()
+    }
+}
+
+pub(super) fn config_volume(name: &str, config_map: String, optional: Option<bool>) -> Volume {
+    Volume {
+        name: name.to_owned(),
+        config_map: Some(ConfigMapVolumeSource {
+            name: config_map,
+            optional,
+            ..ConfigMapVolumeSource::default()
         }),
         ..Volume::default()
     }

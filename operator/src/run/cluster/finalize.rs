@@ -15,11 +15,7 @@ pub(crate) async fn add(
     context: &Context,
     cluster: &RocketMQCluster,
 ) -> Result<(), ReconcileError> {
-    if cluster
-        .finalizers()
-        .iter()
-        .any(|name| name == FINALIZER_CLUSTER)
-    {
+    if cluster.finalizers().contains(&FINALIZER_CLUSTER.into()) {
         return Ok(());
     }
     // With its UID: a cluster that is gone is not made again by this.

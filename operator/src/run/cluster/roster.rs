@@ -18,12 +18,8 @@ pub(super) async fn align(hands: &Hands<'_>) {
     if desired.paused || desired.faulty || desired.hibernated {
         return;
     }
-    let has_served = |index: &i32| {
-        observed
-            .groups
-            .get(index)
-            .is_some_and(GroupSeen::has_served)
-    };
+    let seen = |index: i32| observed.groups.get(&index);
+    let has_served = |index: &i32| seen(*index).is_some_and(GroupSeen::has_served);
     let served = desired.groups.iter().filter(|(index, _)| has_served(index));
     let wanted: BTreeMap<String, usize> = served
         .map(|(_, group)| (group.broker_name.clone(), group.members.max(0) as usize))
@@ -31,11 +27,7 @@ pub(super) async fn align(hands: &Hands<'_>) {
     let is_removed = |name: &str| {
         let index = parts.cluster.spec.brokers.index_of(name);
         index.is_some_and(|index| {
-            !desired.groups.contains_key(&index)
-                && observed
-                    .groups
-                    .get(&index)
-                    .is_none_or(|it| it.set.is_none())
+            !desired.groups.contains_key(&index) && seen(index).is_none_or(|it| it.set.is_none())
         })
     };
     let (admin, cluster) = (hands.admin(), parts.cluster.cluster_name());

@@ -22,7 +22,8 @@ pub(super) async fn work(
         return Ok(Standing::Failed(ConditionReason::InvalidSpec, text));
     };
     if !found.annotations().contains_key(ANNOTATION_CORDON) {
-        mark(context, &namespace, group, Some("true")).await?;
+        let word = (ANNOTATION_CORDON, Some("true"));
+        annotate(context, &namespace, (Kind::BrokerGroup, group), word).await?;
         return Ok(Standing::Running(
             "requested that the group stop accepting sends".to_owned(),
         ));
@@ -38,17 +39,8 @@ pub(super) async fn withdraw(
     group: &str,
 ) -> Result<(), ReconcileError> {
     let namespace = operation.namespace().unwrap_or_default();
-    mark(context, &namespace, group, None).await
-}
-
-async fn mark(
-    context: &Context,
-    namespace: &str,
-    group: &str,
-    value: Option<&str>,
-) -> Result<(), ReconcileError> {
-    let word = (ANNOTATION_CORDON, value);
-    annotate(context, namespace, (Kind::BrokerGroup, group), word).await
+    let word = (ANNOTATION_CORDON, None);
+    annotate(context, &namespace, (Kind::BrokerGroup, group), word).await
 }
 
 fn standing(broker: &str, drain: Option<&DrainStatus>) -> Standing {

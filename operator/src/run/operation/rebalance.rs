@@ -8,6 +8,7 @@ use super::{Standing, annotate, mastership};
 use crate::build::Kind;
 use crate::ha_keys;
 use crate::run::runtime::context::{Context, ReconcileError};
+use itertools::Itertools as _;
 use kube::ResourceExt as _;
 use rmq_operator_api::{
     BrokerGroupStatus, ConditionReason, MemberRole, MemberStatus, Operation, OperationType,
@@ -126,11 +127,8 @@ fn next(
 }
 
 fn told(masters: &BTreeMap<&str, usize>) -> String {
-    let each: Vec<String> = masters
-        .iter()
-        .map(|(node, count)| format!("{node} {count}"))
-        .collect();
-    format!("masters by node: {}", each.join(", "))
+    let each = |(node, count)| format!("{node} {count}");
+    format!("masters by node: {}", masters.iter().map(each).join(", "))
 }
 
 #[cfg(test)]

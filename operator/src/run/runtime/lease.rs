@@ -106,18 +106,12 @@ impl Candidate {
                         (seen, since) = (version, Instant::now());
                     }
                     let spec = lease.as_ref().and_then(|lease| lease.spec.as_ref());
-                    match evaluate(spec, &self.identity, since.elapsed()) {
-                        Verdict::Wait => {}
-                        verdict => {
-                            let written = timeout(CALL_DEADLINE, self.write(lease, verdict));
-                            if matches!(written.await, Ok(Ok(()))) {
-                                tracing::info!(
-                                    lease = self.name,
-                                    identity = self.identity,
-                                    "leading"
-                                );
-                                return Ok(());
-                            }
+                    let verdict = evaluate(spec, &self.identity, since.elapsed());
+                    if verdict != Verdict::Wait {
+                        let written = timeout(CALL_DEADLINE, self.write(lease, verdict));
+                        if matches!(written.await, Ok(Ok(()))) {
+                            tracing::info!(lease = self.name, identity = self.identity, "leading");
+                            return Ok(());
                         }
                     }
                 }
@@ -126,7 +120,8 @@ impl Candidate {
                     if let ApiError::Api(status) = &error
                         && status.is_forbidden()
                     {
-                        return Err(self.refused(error));
+                        let (name, source) = (self.name.clone(), error);
+                        return Err(LeaseError::Refused { name, source });
                     }
                     tracing::warn!(lease = self.name, %error, "cannot read the lease");
                 }
@@ -205,24 +200,18 @@ impl Candidate {
         let now = MicroTime(Timestamp::now());
         let old = lease.as_ref().and_then(|lease| lease.spec.clone());
         let old = old.unwrap_or_default();
-        let taken = verdict != Verdict::Renew;
-        let turns = old.lease_transitions.unwrap_or(0);
-        let spec = LeaseSpec {
-            acquire_time: if taken {
-                Some(now.clone())
-            } else {
-                old.acquire_time
-            },
+        let mut spec = LeaseSpec {
+            acquire_time: old.acquire_time,
             holder_identity: Some(self.identity.clone()),
             lease_duration_seconds: i32::try_from(VALID.as_secs()).ok(),
-            lease_transitions: Some(if taken {
-                turns.saturating_add(1)
-            } else {
-                turns
-            }),
-            renew_time: Some(now),
+            lease_transitions: old.lease_transitions.or(Some(0)),
+            renew_time: Some(now.clone()),
             ..LeaseSpec::default()
         };
+        if verdict != Verdict::Renew {
+            spec.acquire_time = Some(now);
+            spec.lease_transitions = spec.lease_transitions.map(|turns| turns.saturating_add(1));
+        }
         let params = PostParams::default();
         if let Some(mut lease) = lease {
             // With the resource version that was read: whoever writes second is refused.
@@ -244,13 +233,6 @@ impl Candidate {
         LeaseError::Lost {
             name: self.name.clone(),
             reason: reason.to_owned(),
-        }
-    }
-
-    fn refused(&self, source: ApiError) -> LeaseError {
-        LeaseError::Refused {
-            name: self.name.clone(),
-            source,
         }
     }
 }

@@ -331,14 +331,9 @@ impl LocalCluster {
     /// The table of processes, after the NameServers that are not ours.
     pub fn rows(&self) -> Vec<Row> {
         let external = self.plan.external_name_servers.iter();
-        external
-            .map(|addr| Row::of_external(addr))
-            .chain(
-                self.states()
-                    .iter()
-                    .map(|(plan, state)| Row::of(plan, state, &self.seats)),
-            )
-            .collect()
+        let external = external.map(|addr| Row::of_external(addr));
+        let own = |it: &Member| Row::of(&it.plan, &it.state.borrow(), &self.seats);
+        external.chain(self.members().map(own)).collect()
     }
 
     /// The JSON line.

@@ -160,30 +160,16 @@ pub(crate) fn delete_data(process: &ProcessPlan) -> Result<(), ClaimError> {
 pub(crate) fn last_words(path: &Path, from: u64) -> Option<String> {
     const TAIL_BYTES: u64 = 16 * 1024;
     let mut file = File::open(path).ok()?;
-    let start = file
-        .metadata()
-        .ok()?
-        .len()
-        .saturating_sub(TAIL_BYTES)
-        .max(from);
+    let length = file.metadata().ok()?.len();
+    let start = length.saturating_sub(TAIL_BYTES).max(from);
     file.seek(std::io::SeekFrom::Start(start)).ok()?;
     let mut tail = Vec::new();
     file.take(TAIL_BYTES).read_to_end(&mut tail).ok()?;
     let text = String::from_utf8_lossy(&tail);
-    let lines: Vec<&str> = text
-        .lines()
-        .filter(|line| !line.trim().is_empty())
-        .collect();
-    let error = lines.iter().rev().find(|line| line.starts_with("error: "));
-    let line = error.or(lines.last())?;
-    Some(
-        line.strip_prefix("error: ")
-            .unwrap_or(line)
-            .trim()
-            .chars()
-            .take(500)
-            .collect(),
-    )
+    let mut lines = text.lines().rev().filter(|line| !line.trim().is_empty());
+    let error = lines.clone().find_map(|line| line.strip_prefix("error: "));
+    let line = error.or_else(|| lines.next())?;
+    Some(line.trim().chars().take(500).collect())
 }
 
 #[cfg(test)]

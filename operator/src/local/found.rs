@@ -54,13 +54,8 @@ pub(crate) struct Found {
 
 /// Every folder in `dir` in which a process had its data, by name.
 pub(crate) fn look(dir: &Path) -> Vec<Found> {
-    let Ok(entries) = std::fs::read_dir(dir) else {
-        return Vec::new();
-    };
-    let mut found: Vec<Found> = entries
-        .flatten()
-        .filter_map(|entry| one(&entry.path()))
-        .collect();
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let mut found: Vec<Found> = entries.filter_map(|entry| one(&entry.path())).collect();
     found.sort_by(|a, b| a.name.cmp(&b.name));
     found
 }

@@ -93,16 +93,10 @@ impl ProcessPlan {
         };
         let mut ports = vec![(purpose, self.listen)];
         if self.role == Role::Broker {
-            let beside = |step: i16| {
-                let port = self.listen.port().checked_add_signed(step)?;
-                Some(SocketAddr::new(self.listen.ip(), port))
-            };
-            let steps = [(PortUse::FastChannel, -2), (PortUse::Replication, 1)];
-            ports.extend(
-                steps
-                    .into_iter()
-                    .filter_map(|(purpose, step)| Some((purpose, beside(step)?))),
-            );
+            for (purpose, step) in [(PortUse::FastChannel, -2), (PortUse::Replication, 1)] {
+                let port = self.listen.port().checked_add_signed(step);
+                ports.extend(port.map(|port| (purpose, SocketAddr::new(self.listen.ip(), port))));
+            }
         }
         ports.push((PortUse::Health, self.health));
         if self.listen.port() == 0 {

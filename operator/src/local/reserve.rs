@@ -37,28 +37,19 @@ pub(crate) fn reserve(plan: &ProcessPlan) -> io::Result<Option<Reserved>> {
     if !can_hold_ports() {
         return chosen(plan);
     }
-    match plan.role {
-        Role::Proxy => {
-            let (listen, mut held) = row(ip, &PROXY_NEIGHBOURS)?;
-            let (health, last) = hold(plan.health.ip(), 0)?;
-            held.push(last);
-            Ok(Some(Reserved {
-                listen,
-                health,
-                _held: held,
-            }))
-        }
-        Role::NameServer | Role::Controller => {
-            let (listen, first) = hold(ip, 0)?;
-            let (health, second) = hold(plan.health.ip(), 0)?;
-            Ok(Some(Reserved {
-                listen,
-                health,
-                _held: vec![first, second],
-            }))
-        }
-        Role::Broker => broker(ip).map(Some),
-    }
+    let neighbours: &[i32] = match plan.role {
+        Role::Proxy => &PROXY_NEIGHBOURS,
+        Role::NameServer | Role::Controller => &[],
+        Role::Broker => return broker(ip).map(Some),
+    };
+    let (listen, mut held) = row(ip, neighbours)?;
+    let (health, last) = hold(plan.health.ip(), 0)?;
+    held.push(last);
+    Ok(Some(Reserved {
+        listen,
+        health,
+        _held: held,
+    }))
 }
 
 /// Tests on Linux set the variable to run a debug build as it runs on other systems.
@@ -70,19 +61,15 @@ fn can_hold_ports() -> bool {
 /// Where ports cannot be kept: controllers must know each other's before they start, so theirs are
 /// chosen and given back at once. So are those of a broker that is asked about its restore before it listens.
 fn chosen(plan: &ProcessPlan) -> io::Result<Option<Reserved>> {
-    if !plan.restore.is_empty() {
-        let Reserved { listen, health, .. } = broker(plan.listen.ip())?;
-        return Ok(Some(Reserved {
-            listen,
-            health,
-            _held: Vec::new(),
-        }));
-    }
-    if plan.role != Role::Controller {
+    let (listen, health) = if !plan.restore.is_empty() {
+        let reserved = broker(plan.listen.ip())?;
+        (reserved.listen, reserved.health)
+    } else if plan.role == Role::Controller {
+        let (listen, _first) = hold(plan.listen.ip(), 0)?;
+        (listen, hold(plan.health.ip(), 0)?.0)
+    } else {
         return Ok(None);
-    }
-    let (listen, _first) = hold(plan.listen.ip(), 0)?;
-    let (health, _second) = hold(plan.health.ip(), 0)?;
+    };
     Ok(Some(Reserved {
         listen,
         health,

@@ -295,12 +295,9 @@ impl LocalArchive {
         }
         let annotations = cluster.metadata.annotations.as_ref();
         if let Some(urls) = annotations.and_then(|it| it.get(ANNOTATION_GIVE_UP_ARCHIVE)) {
+            let urls = urls.replace(char::is_control, ",");
             for broker in &mut plan.brokers {
-                line(
-                    &mut broker.config,
-                    "archiveGiveUp",
-                    &urls.replace(char::is_control, ","),
-                );
+                line(&mut broker.config, "archiveGiveUp", &urls);
             }
         }
         if this.record != earlier {

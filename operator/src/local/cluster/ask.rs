@@ -5,7 +5,7 @@
 use super::{CATCH_UP, LocalCluster, StartError};
 use crate::local::columns::{Columns, Extra};
 use crate::local::plan::ProcessPlan;
-use crate::local::routes::{self, Seats};
+use crate::local::routes;
 use crate::local::state::Phase;
 use crate::local::status::{self, Facts};
 use k8s_openapi::jiff::Timestamp;
@@ -135,14 +135,9 @@ impl LocalCluster {
 
     /// Asks again who is master of each group.
     pub async fn refresh(&mut self) {
-        if let Some(seats) = self.ask_seats().await {
-            self.seats = seats;
+        if let Ok((_, info)) = self.admin().cluster_info().await {
+            self.seats = routes::seats(&info);
         }
-    }
-
-    async fn ask_seats(&self) -> Option<Seats> {
-        let (_, info) = self.admin().cluster_info().await.ok()?;
-        Some(routes::seats(&info))
     }
 
     /// What `kubectl get` would show, from what NameServers, controllers and brokers say now.
@@ -200,10 +195,7 @@ impl LocalCluster {
             .filter_map(|member| Some(member.state.borrow().address?.to_string()))
             .collect();
         let groups = self.plan.groups();
-        let groups = groups
-            .iter()
-            .filter_map(|name| BrokerName::parse(name).ok());
-        let groups: Vec<BrokerName> = groups.collect();
+        let groups: Vec<_> = groups.iter().flat_map(|it| BrokerName::parse(it)).collect();
         (self
             .admin()
             .survey_with(cluster.as_ref(), &controllers, &groups))

@@ -24,17 +24,12 @@ impl LocalCluster {
         self.migrating = self.plan.groups();
         self.migrating
             .retain(|name| source.is_some() && manifest.spec.brokers.names.contains(name));
+        let folder = folder.map(|it| it.display().to_string());
         for broker in &mut self.plan.brokers {
-            let migrates = broker
-                .group
-                .as_ref()
-                .is_some_and(|it| self.migrating.contains(it));
-            if let Some(folder) = folder.as_ref().filter(|_| migrates) {
-                line(
-                    &mut broker.config,
-                    CREDENTIALS_DIR,
-                    &folder.display().to_string(),
-                );
+            if let (Some(folder), Some(group)) = (&folder, &broker.group)
+                && self.migrating.contains(group)
+            {
+                line(&mut broker.config, CREDENTIALS_DIR, folder);
             }
         }
         Ok(())

@@ -65,9 +65,10 @@ pub struct QuotaOutcome {
 }
 
 /// A quota, and the broker groups that have exactly it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct ListedQuota {
     /// The quota.
+    #[serde(flatten)]
     pub entry: QuotaEntry,
     /// The groups.
     pub brokers: Vec<String>,

@@ -253,21 +253,17 @@ fn find_queue(route: &TopicRoute, place: &MessagePlace) -> Result<Queue, ReadErr
     if let Some(gap) = gaps.find(|gap| broker.is_none_or(|only| only == gap.broker)) {
         return Err(AskError::NoMaster { broker: gap.broker }.into());
     }
-    match (found.pop(), found.is_empty()) {
-        (Some(only), true) => Ok(only),
-        (Some(last), false) => {
-            let mut brokers: Vec<_> = found.into_iter().map(|queue| queue.broker).collect();
-            brokers.push(last.broker);
-            Err(ReadError::SeveralBrokers {
-                topic: place.topic.clone(),
-                queue: place.queue,
-                brokers,
-            })
-        }
-        (None, _) => Err(ReadError::NoQueue {
+    match found.len() {
+        0 => Err(ReadError::NoQueue {
             topic: place.topic.clone(),
             wanted: Queue::describe("readable", broker, id),
             have: summary(&all),
+        }),
+        1 => Ok(found.remove(0)),
+        _ => Err(ReadError::SeveralBrokers {
+            topic: place.topic.clone(),
+            queue: place.queue,
+            brokers: found.into_iter().map(|queue| queue.broker).collect(),
         }),
     }
 }

@@ -176,17 +176,9 @@ impl Counter<'_> {
 
     async fn matches(&self, queue: u32, range: Range<i64>) -> Result<Vec<bool>, AskError> {
         let (admin, code) = (self.admin, request_code::PULL_MESSAGE);
-        let (start, count) = (
-            range.start as u64,
-            (range.end - range.start).min(MESSAGES_AT_ONCE),
-        );
-        let header = pull_header(
-            TOOLS_GROUP,
-            self.topic,
-            queue,
-            QueueOffset::new(start),
-            count as i32,
-        );
+        let start = QueueOffset::new(range.start as u64);
+        let count = (range.end - range.start).min(MESSAGES_AT_ONCE) as i32;
+        let header = pull_header(TOOLS_GROUP, self.topic, queue, start, count);
         let response = admin
             .pull(self.addr, &header, admin.options.timeout)
             .await?;

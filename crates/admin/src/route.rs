@@ -97,11 +97,7 @@ impl TopicRoute {
     /// The queues that take messages and whose group has a master, by broker and number.
     #[must_use]
     pub fn write_queues(&self) -> Vec<Queue> {
-        self.queues(
-            PERM_WRITE,
-            |data| data.write_queue_nums,
-            |broker| self.master(broker),
-        )
+        self.queues(PERM_WRITE, |data| data.write_queue_nums, Self::master)
     }
 
     /// The queue to which proxies send the messages of a lite topic, also while its group has no master.
@@ -117,27 +113,18 @@ impl TopicRoute {
     /// The queues that can be read, by broker and number.
     #[must_use]
     pub fn read_queues(&self) -> Vec<Queue> {
-        self.queues(
-            PERM_READ,
-            |data| data.read_queue_nums,
-            |broker| self.reader(broker),
-        )
+        self.queues(PERM_READ, |data| data.read_queue_nums, Self::reader)
     }
 
     fn queues<'a>(
         &'a self,
         perm: i32,
         count: impl Fn(&QueueData) -> i32,
-        addr: impl Fn(&'a str) -> Option<&'a str>,
+        addr: impl Fn(&'a Self, &'a str) -> Option<&'a str>,
     ) -> Vec<Queue> {
         let mut queues = Vec::new();
-        for data in self
-            .data
-            .queue_datas
-            .iter()
-            .filter(|data| data.perm & perm != 0)
-        {
-            if addr(&data.broker_name).is_some() {
+        for data in &self.data.queue_datas {
+            if data.perm & perm != 0 && addr(self, &data.broker_name).is_some() {
                 let count = u32::try_from(count(data))
                     .unwrap_or(0)
                     .min(limits::QUEUES_MAX);

@@ -2,17 +2,13 @@
 //!
 //! **Invariant:** only registered brokers are asked, whatever address the ID contains.
 
-use rmq_protocol::{
-    header::ViewMessage,
-    message::OffsetId,
-    remoting::{request_code, response_code},
-};
+use rmq_protocol::{header::ViewMessage, message::OffsetId, remoting::request_code};
 
 use super::{Found, Gap, SearchError, SearchPage};
 use crate::{
     AdminClient, AskError, Message, Target,
     answers::ask_all,
-    client::{refused, request},
+    client::{accepted, request},
 };
 
 impl AdminClient {
@@ -76,9 +72,7 @@ impl AdminClient {
         if response.remark.as_deref().is_some_and(is_missing) {
             return Ok(None);
         }
-        if response.code != response_code::SUCCESS {
-            return Err(refused(addr, code, response));
-        }
+        let response = accepted(addr, code, response)?;
         let found = self.decode(addr, code, &response.body)?.pop();
         Ok(found.filter(|message| message.commit_log_offset == offset))
     }

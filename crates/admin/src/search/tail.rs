@@ -72,19 +72,11 @@ impl AdminClient {
 }
 
 fn cursor_after(seen: Offsets) -> Option<Cursor> {
-    let sources: Vec<_> = seen
-        .into_iter()
-        .map(|((broker, id), end)| {
-            (
-                broker,
-                Position::Queue {
-                    id,
-                    start: end,
-                    end,
-                },
-            )
-        })
-        .collect();
+    let mut sources = Vec::new();
+    for ((broker, id), end) in seen {
+        let start = end;
+        sources.push((broker, Position::Queue { id, start, end }));
+    }
     (!sources.is_empty()).then_some(Cursor { sources })
 }
 

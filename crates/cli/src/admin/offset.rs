@@ -175,13 +175,8 @@ pub(super) async fn run(admin: &AdminClient, verb: &OffsetVerb, out: Output) -> 
 
 async fn reset(admin: &AdminClient, args: &ResetArgs, out: Output) -> anyhow::Result<()> {
     let to = args.destination.resolve()?;
-    let queue = match (&args.broker, args.queue) {
-        (Some(broker), Some(id)) => Some(Queue {
-            broker: broker.clone(),
-            id,
-        }),
-        _ => None,
-    };
+    let queue = args.broker.clone().zip(args.queue);
+    let queue = queue.map(|(broker, id)| Queue { broker, id });
     if args.dry_run {
         return dry_run(admin, args, (queue.as_ref(), to), out).await;
     }

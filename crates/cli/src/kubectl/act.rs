@@ -270,7 +270,7 @@ pub(super) async fn uncordon(server: &Server, args: &UncordonArgs) -> anyhow::Re
         .api::<BrokerGroup>()
         .patch(&name, &PatchParams::default(), &Patch::Merge(&patch))
         .await
-        .with_context(|| format!("BrokerGroup {name} in namespace {}", server.namespace))?;
+        .with_context(|| described(server, "BrokerGroup", &name))?;
     Ok(format!("{broker} accepts sends again"))
 }
 
@@ -280,12 +280,8 @@ pub(super) async fn whole(
     args: &ClusterArgs,
     kind: OperationType,
 ) -> anyhow::Result<String> {
-    operate(
-        server,
-        OperationSpec::new(&args.cluster, kind),
-        &args.follow,
-    )
-    .await
+    let what = OperationSpec::new(&args.cluster, kind);
+    operate(server, what, &args.follow).await
 }
 
 pub(super) async fn promote(server: &Server, args: &PromoteArgs) -> anyhow::Result<String> {
@@ -317,12 +313,7 @@ async fn operate(
         .api::<RocketMQCluster>()
         .get_metadata(&spec.cluster)
         .await
-        .with_context(|| {
-            format!(
-                "RocketMQCluster {} in namespace {}",
-                spec.cluster, server.namespace
-            )
-        })?;
+        .with_context(|| described(server, "RocketMQCluster", &spec.cluster))?;
     spec.timeout = follow.timeout.clone();
     let word = spec.kind.as_str().to_lowercase();
     let prefix = format!("{}-{word}-", spec.cluster);
@@ -360,12 +351,7 @@ pub(super) async fn pause(server: &Server, cluster: &str, paused: bool) -> anyho
     let object = api
         .patch(cluster, &PatchParams::default(), &Patch::Merge(&patch))
         .await
-        .with_context(|| {
-            format!(
-                "RocketMQCluster {cluster} in namespace {}",
-                server.namespace
-            )
-        })?;
+        .with_context(|| described(server, "RocketMQCluster", cluster))?;
     Ok(if paused {
         format!("{cluster} is paused: the operator only updates its status")
     } else if object.spec.operation.paused {
@@ -373,6 +359,10 @@ pub(super) async fn pause(server: &Server, cluster: &str, paused: bool) -> anyho
     } else {
         format!("{cluster} is resumed")
     })
+}
+
+fn described(server: &Server, kind: &str, name: &str) -> String {
+    format!("{kind} {name} in namespace {}", server.namespace)
 }
 
 #[cfg(test)]

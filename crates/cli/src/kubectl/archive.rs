@@ -59,12 +59,11 @@ fn restore(status: &ClusterRestoreStatus) -> Vec<String> {
 }
 
 fn line(head: &str, parts: &[String], read_at: Option<&Time>) -> String {
-    let read_at = read_at.map(|time| format!(" (as of {})", time.0));
-    format!(
-        "{head}: {}{}",
-        parts.join(", "),
-        read_at.unwrap_or_default()
-    )
+    format!("{head}: {}{}", parts.join(", "), as_of(read_at))
+}
+
+pub(super) fn as_of(read_at: Option<&Time>) -> String {
+    read_at.map_or_else(String::new, |time| format!(" (as of {})", time.0))
 }
 
 fn gap(head: &str, gap: &GapStatus) -> String {

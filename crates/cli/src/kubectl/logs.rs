@@ -62,23 +62,11 @@ pub(super) async fn show(server: &Server, args: &LogsArgs) -> anyhow::Result<Str
 }
 
 fn selector(args: &LogsArgs, group: Option<i32>) -> String {
-    let mut text = format!("{LABEL_CLUSTER}={}", args.cluster);
-    let mut add = |key: &str, value: &str| {
-        text.push(',');
-        text.push_str(key);
-        text.push('=');
-        text.push_str(value);
-    };
-    if let Some(part) = &args.part {
-        add(LABEL_COMPONENT, part);
-    }
-    if let Some(group) = group {
-        add(LABEL_GROUP, &group.to_string());
-    }
-    if args.masters {
-        add(LABEL_ROLE, "master");
-    }
-    text
+    let mut terms = vec![format!("{LABEL_CLUSTER}={}", args.cluster)];
+    terms.extend(args.part.iter().map(|it| format!("{LABEL_COMPONENT}={it}")));
+    terms.extend(group.map(|it| format!("{LABEL_GROUP}={it}")));
+    terms.extend(args.masters.then(|| format!("{LABEL_ROLE}=master")));
+    terms.join(",")
 }
 
 fn lines(logs: &[(String, String)]) -> String {

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** what could not be asked is listed, and never counts as done.
 
+use super::archive::as_of;
 use rmq_admin::text::size;
 use rmq_operator_api::{
     ConditionType, GroupMigrationStatus, MigrationConsumers, RocketMQClusterStatus,
@@ -13,11 +14,8 @@ pub(super) fn lines(status: &RocketMQClusterStatus) -> Vec<String> {
     let Some(migration) = status.migration.as_ref().filter(|_| is_on) else {
         return Vec::new();
     };
-    let read_at = migration
-        .updated_at
-        .as_ref()
-        .map(|at| format!(" (as of {})", at.0));
-    let mut lines = vec![format!("migration{}:", read_at.unwrap_or_default())];
+    let read_at = as_of(migration.updated_at.as_ref());
+    let mut lines = vec![format!("migration{read_at}:")];
     lines.extend(migration.groups.iter().flat_map(group));
     lines.extend(migration.consumers.iter().flat_map(consumers));
     // Clients choose their own ids.
@@ -50,15 +48,10 @@ fn group(group: &GroupMigrationStatus) -> Vec<String> {
 }
 
 fn consumers(found: &MigrationConsumers) -> Vec<String> {
-    let read_at = found
-        .checked_at
-        .as_ref()
-        .map(|at| format!(" (as of {})", at.0));
+    let read_at = as_of(found.checked_at.as_ref());
     let mut lines = vec![format!(
-        "  consumers on the old NameServers: {}, not known: {}{}",
-        found.on_old_count,
-        found.unknown_count,
-        read_at.unwrap_or_default()
+        "  consumers on the old NameServers: {}, not known: {}{read_at}",
+        found.on_old_count, found.unknown_count,
     )];
     lines.extend(found.on_old.iter().map(|it| format!("    {it}")));
     lines.extend(

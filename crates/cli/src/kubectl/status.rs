@@ -34,10 +34,7 @@ pub(super) async fn show(server: &Server, cluster: Option<&str>) -> anyhow::Resu
     );
     let groups = server.api::<Guarded<BrokerGroup>>();
     let groups = groups.list(&ListParams::default()).await?.items;
-    let groups: Vec<_> = groups
-        .into_iter()
-        .filter_map(|group| group.0.ok())
-        .collect();
+    let groups: Vec<_> = groups.into_iter().flat_map(|group| group.0).collect();
     let screens: Vec<String> = clusters
         .iter()
         .map(|cluster| {
@@ -174,12 +171,8 @@ fn told(status: &RocketMQClusterStatus, groups: &[&BrokerGroup]) -> Vec<String> 
         )
     };
     let rollout = status.rollout.as_ref();
-    lines.extend(
-        rollout
-            .and_then(|rollout| rollout.waiting_on.as_ref())
-            .map(waits),
-    );
-    lines.extend(status.waiting_on.as_ref().map(waits));
+    let rolling = rollout.and_then(|rollout| rollout.waiting_on.as_ref());
+    lines.extend(rolling.into_iter().chain(&status.waiting_on).map(waits));
     lines.dedup();
     lines.extend(status.hidden_messages.iter().map(|topic| {
         format!("topic {topic} has messages beyond its read queues: raise them to serve those")

@@ -110,11 +110,7 @@ impl Inventory {
             }
         }
         if sum.gaps.len() == targets.len() {
-            let reasons: Vec<_> = sum
-                .gaps
-                .iter()
-                .map(|gap| format!("{}: {}", gap.broker, gap.reason))
-                .collect();
+            let reasons: Vec<_> = sum.gaps.iter().map(Gap::to_string).collect();
             return Err(Error::unavailable(reasons.join("; ")));
         }
         Ok(sum.finish(SystemClock.now().millis()))

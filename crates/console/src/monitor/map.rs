@@ -122,12 +122,8 @@ impl ClusterMap {
             .map(|(group, view)| BrokerGroup::new(group, view))
             .collect();
         let members = || brokers.iter().flat_map(|group| &group.members);
-        let rate_in = members()
-            .filter_map(|member| member.rate_in)
-            .reduce(|a, b| a + b);
-        let rate_out = members()
-            .filter_map(|member| member.rate_out)
-            .reduce(|a, b| a + b);
+        let sum =
+            |rate: fn(&Member) -> Option<f64>| members().filter_map(rate).reduce(|a, b| a + b);
         Self {
             name: survey
                 .groups
@@ -137,8 +133,8 @@ impl ClusterMap {
                 .cloned(),
             taken_at: during.end,
             health: word(view.health()),
-            rate_in,
-            rate_out,
+            rate_in: sum(|member| member.rate_in),
+            rate_out: sum(|member| member.rate_out),
             name_servers: view.name_servers.into_iter().map(Server::from).collect(),
             controllers: view.controllers.into_iter().map(Server::from).collect(),
             brokers,

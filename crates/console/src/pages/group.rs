@@ -59,27 +59,16 @@ impl Group {
         };
         // Brokers report an empty backlog for any name, and asking for its settings creates a group.
         let is_empty = group.queues().next().is_none() && group.consumption().is_none();
-        if is_empty
-            && cx
-                .monitor()
-                .inventory()
-                .await?
-                .groups
-                .get(group.name.as_str())
-                .is_none()
-        {
+        let name = group.name.as_str();
+        if is_empty && cx.monitor().inventory().await?.groups.get(name).is_none() {
             let tables = cx.admin().groups(&cx.scope()).await?;
-            if !tables
-                .successes()
-                .any(|(_, groups)| groups.contains_key(group.name.as_str()))
-            {
+            if !tables.successes().any(|(_, all)| all.contains_key(name)) {
                 // The group may exist only on a broker that did not respond.
                 if let Some((_, error)) = tables.failures().next() {
                     return Err(error.into());
                 }
                 return Err(Error::not_found(format!(
-                    "consumer group {} does not exist",
-                    group.name
+                    "consumer group {name} does not exist"
                 )));
             }
         }

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use anyhow::{anyhow, ensure};
 use clap::Subcommand;
 use rmq_admin::{AdminClient, Answers, ListedQuota, QuotaChange, QuotaOutcome, Scope, text::size};
-use rmq_protocol::body::{Quota, QuotaEntry, QuotaKind, QuotaLimit};
+use rmq_protocol::body::{Quota, QuotaKind, QuotaLimit};
 use rmq_types::units;
 use serde::Serialize;
 
@@ -202,15 +202,7 @@ async fn delete(admin: &AdminClient, args: &SelectArgs, out: Output) -> anyhow::
 
 #[derive(Debug, Serialize)]
 struct ListView {
-    quotas: Vec<QuotaRow>,
-}
-
-#[derive(Debug, Serialize)]
-struct QuotaRow {
-    #[serde(flatten)]
-    entry: QuotaEntry,
-    brokers: Vec<String>,
-    differs: bool,
+    quotas: Vec<ListedQuota>,
 }
 
 async fn list(admin: &AdminClient, args: &SelectArgs, out: Output) -> anyhow::Result<()> {
@@ -218,20 +210,7 @@ async fn list(admin: &AdminClient, args: &SelectArgs, out: Output) -> anyhow::Re
     let answers = admin.quotas(&scope).await.map_err(advise)?;
     let (key, mut listed) = (args.subject.key(), answers.listed());
     listed.retain(|it| key.is_none_or(|key| key == (it.entry.kind, it.entry.name.as_str())));
-    let rows = listed.into_iter().map(
-        |ListedQuota {
-             entry,
-             brokers,
-             differs,
-         }| QuotaRow {
-            entry,
-            brokers,
-            differs,
-        },
-    );
-    let view = ListView {
-        quotas: rows.collect(),
-    };
+    let view = ListView { quotas: listed };
     out.report(&view, &answers, list_text)?;
     if view.quotas.is_empty() {
         let whose = key.map(|(kind, name)| format!(" for {}", subject(kind, name)));

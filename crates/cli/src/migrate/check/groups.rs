@@ -187,16 +187,9 @@ fn route(
             "its version is {name}, and only 4.5 to 5.5 are taken over"
         ));
     }
-    obstacles.extend(
-        BrokerName::parse(&group.name)
-            .err()
-            .map(|it| it.to_string()),
-    );
-    obstacles.extend(
-        ClusterName::parse(&inventory.cluster)
-            .err()
-            .map(|it| it.to_string()),
-    );
+    let broker = BrokerName::parse(&group.name).err();
+    let cluster = ClusterName::parse(&inventory.cluster).err();
+    obstacles.extend(broker.iter().chain(&cluster).map(ToString::to_string));
     for obstacle in &obstacles {
         let message = format!("the group's data cannot be taken over: {obstacle}");
         found.blocks("drain-only", &message, DRAIN);

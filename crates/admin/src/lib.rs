@@ -117,7 +117,7 @@ pub use migration::{
     CutOverError, GroupMigration, MigrationRoute, MigrationView, OldConsumer, OldConsumers,
 };
 pub use offset::{ResetOutcome, ResetTo};
-pub use order_view::order_wait;
+pub use order_view::{order_text, order_wait};
 pub use problem::{Fault, Problem, ends_by_itself};
 pub use progress::{BrokerProgress, GroupProgress, Members, QueueProgress};
 pub use quota::{ListedQuota, QuotaChange, QuotaOutcome, Quotas};

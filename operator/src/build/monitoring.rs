@@ -36,7 +36,7 @@ const LAST_PART: i64 = 8;
 const DAY_SECONDS: i64 = 86_400;
 
 /// Name, condition, for how long, severity, and what it means.
-const ALERTS: [(&str, Condition, &str, &str, &str); 29] = [
+const ALERTS: [(&str, Condition, &str, &str, &str); 31] = [
     (
         "RocketMQPodDown",
         Pod("up", "== 0"),
@@ -280,6 +280,20 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 29] = [
         "warning",
         "a broker group cannot go on with its migration, or its old master has taken messages since the \
              cut-over: kubectl rmq status shows which",
+    ),
+    (
+        "RocketMQOrderedTopicClosed",
+        While("max by (topic) (rocketmq_order_closed{SELF}) == 1"),
+        "2m",
+        "critical",
+        "a topic that keeps its order refuses sends until its masters agree on its queues",
+    ),
+    (
+        "RocketMQOrderedScalingLate",
+        While("max by (topic) (rocketmq_order_changing{SELF}) == 1"),
+        "1h",
+        "warning",
+        "a topic that keeps its order has been changing its queues for an hour",
     ),
 ];
 

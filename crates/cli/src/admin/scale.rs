@@ -5,10 +5,12 @@
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use rmq_admin::{AdminClient, OrderError, OrderStatus, QueueCounts, order_wait};
+use rmq_admin::{AdminClient, OrderError, OrderPhase, OrderStatus, QueueCounts, order_text};
 use rmq_types::TopicName;
 
 use super::{output::Output, topic::queue_count};
+
+const POLL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ScaleArgs {
@@ -41,9 +43,14 @@ pub(super) async fn run(admin: &AdminClient, args: &ScaleArgs, out: Output) -> a
         return out.answer(&admin.give_up_order(topic, blocker).await?, text);
     }
     let not_kept = || OrderError::NotKept(topic.clone());
-    let status = admin.order_status(topic).await?.ok_or_else(not_kept)?;
+    let mut status = admin.order_status(topic).await?.ok_or_else(not_kept)?;
     if args.queues.is_none() && args.brokers.is_empty() {
         return out.answer(&status, text);
+    }
+    while status.phase == OrderPhase::Fixing {
+        ensure!(status.waits_for.is_empty(), "{}", order_text(&status));
+        tokio::time::sleep(POLL).await;
+        status = admin.order_status(topic).await?.ok_or_else(not_kept)?;
     }
     let (had, mut wanted) = (status.target(), QueueCounts::new());
     let kept = had.keys().filter(|_| args.brokers.is_empty());
@@ -62,8 +69,8 @@ pub(super) async fn run(admin: &AdminClient, args: &ScaleArgs, out: Output) -> a
         other => other?,
     };
     out.answer(&status, text)?;
-    while !args.no_wait && order_wait(&status).is_some() {
-        tokio::time::sleep(Duration::from_secs(1)).await;
+    while !args.no_wait && status.phase != OrderPhase::Stable {
+        tokio::time::sleep(POLL).await;
         let before = text(&status);
         match admin.order_status(topic).await {
             Ok(now) => status = now.ok_or_else(not_kept)?,
@@ -79,9 +86,21 @@ pub(super) async fn run(admin: &AdminClient, args: &ScaleArgs, out: Output) -> a
 
 fn text(status: &OrderStatus) -> String {
     let left: u64 = status.blockers.iter().map(|it| it.messages).sum();
-    let state = match order_wait(status) {
-        Some(why) => format!("{why}; messages left: {left}"),
-        None => status.phase.to_string(),
-    };
+    let mut parts = vec![order_text(status)];
+    parts.extend((left > 0).then(|| format!("messages left: {left}")));
+    let pause = status.pause_millis_left.div_ceil(5000) * 5;
+    parts.extend((pause > 0).then(|| format!("remoting sends resume within {pause} s")));
+    let state = parts.join("; ");
     format!("version {} {:?}: {state}", status.version, status.queues)
+}
+
+/// Refuses to drop a fixed list while it holds a consumer group back.
+pub(super) async fn guard_removal(admin: &AdminClient, topic: &TopicName) -> anyhow::Result<()> {
+    match admin.order_status(topic).await? {
+        Some(status) if !status.blockers.is_empty() => bail!(
+            "nothing was changed: {}; pass --yes to give up the order",
+            order_text(&status)
+        ),
+        _ => Ok(()),
+    }
 }

@@ -198,7 +198,13 @@ pub(super) async fn run(admin: &AdminClient, verb: &TopicVerb, out: Output) -> a
     match verb {
         TopicVerb::List(args) => list(admin, args, out).await,
         TopicVerb::Create(args) => create(admin, args, out).await,
-        TopicVerb::Alter(args) => alter(admin, args, out).await,
+        TopicVerb::Alter(args) => {
+            let mut removed = args.remove_attribute.iter();
+            if !args.yes && removed.any(|it| it == rmq_protocol::order::ATTRIBUTE) {
+                super::scale::guard_removal(admin, &args.topic).await?;
+            }
+            alter(admin, args, out).await
+        }
         TopicVerb::Scale(args) => super::scale::run(admin, args, out).await,
         TopicVerb::Delete(it) => {
             delete(admin, &it.topic, it.cluster.as_ref(), &it.deletion, out).await

@@ -365,3 +365,15 @@ RocketMQMigrationFailing:
     rocketmq_migration_stray_bytes{$master}: 0x4 300x4
   quiet: [6]
   fires: [7]
+RocketMQOrderedTopicClosed:
+- name: the first fault
+  series:
+    rocketmq_order_closed{$master}: 0x4 1x4 0x4
+  quiet: [6, 11]
+  fires: [7]
+RocketMQOrderedScalingLate:
+- name: the first fault
+  series:
+    rocketmq_order_changing{$master}: 0x4 1x64 0x4
+  quiet: [64, 71]
+  fires: [65]

@@ -39,7 +39,7 @@ impl LocalCluster {
         let hosts: Vec<Host> = (0..).zip(self.plan.groups()).map(host).collect();
         let mut lists = BTreeMap::new();
         for (name, topic) in topics {
-            if let Some(order) = Box::pin(Order::align((&admin, name, topic, &hosts))).await {
+            if let Some(order) = Box::pin(Order::align_once((&admin, name, topic, &hosts))).await {
                 let is_new = order.status.is_none() && !order.homes.is_empty();
                 let wait = order.wait.filter(|_| !is_new);
                 failures.extend(wait.map(|why| format!("topic {name}: {why}")));

@@ -65,6 +65,7 @@ fn a_pause_needs_a_confirmation_and_the_command_and_the_console_name_who_holds_a
         page.contains("Draining") && page.contains("billing: 1"),
         "{page}"
     );
+    cluster.assert_refused("topic alter t --remove-attribute keep.order", "billing");
     cluster.admin("topic scale t --give-up billing");
     assert_eq!(
         progress.find(|it| it["phase"] == "Stable").unwrap()["version"],
@@ -86,13 +87,21 @@ fn a_pause_needs_a_confirmation_and_the_command_and_the_console_name_who_holds_a
     assert_ne!(post("yes"), 200);
     assert_eq!(post("t"), 200);
     await_list(&cluster, &json!({"broker-0": 3, "broker-1": 3}));
+    cluster.admin("group create late");
+    cluster.json(&["consume", "t", "--group=late", "--from=first", "--max=1"]);
+    let said = cluster.text(&["topic", "scale", "t"]);
+    assert!(said.contains("Stable; late has not finished"), "{said}");
+
+    cluster.admin("topic create new -a keep.order=true");
+    let progress = cluster.json(&["topic", "scale", "new", "-q3", "--yes"]);
+    assert_eq!(progress.last().unwrap()["queues"]["broker-1"], 3);
 }
 
 #[test]
 fn up_changes_a_fixed_list_only_when_the_topic_is_edited() {
-    let restart = |mut cluster: Cluster, topic| {
+    let restart = |mut cluster: Cluster, groups, topic| {
         assert!(cluster.process.terminate().success());
-        let file = write(cluster.dir.path(), "cluster.yaml", &manifest(2, topic));
+        let file = write(cluster.dir.path(), "cluster.yaml", &manifest(groups, topic));
         let data = format!("--data={}", cluster.dir.path().join("data").display());
         cluster.process =
             Running::start(&["up", &file, "--ports=free", "--no-console", "-ojson", &data]);
@@ -102,14 +111,24 @@ fn up_changes_a_fixed_list_only_when_the_topic_is_edited() {
     };
     let cluster = Cluster::of(&manifest(1, "keepOrder: true"));
     await_list(&cluster, &json!({"broker-0": 8}));
-    let cluster = restart(cluster, "");
+    let cluster = restart(cluster, 2, "");
     assert!(!cluster.text(&["topic", "route", "t"]).contains("broker-1"));
     let cluster = restart(
         cluster,
+        2,
         "keepOrder: true, allowPause: true, groups: [1], writeQueues: 4, readQueues: 4",
     );
     await_list(&cluster, &json!({"broker-1": 4}));
-    let cluster = restart(cluster, "keepOrder: false");
+    let cluster = restart(cluster, 2, "keepOrder: false");
     cluster.assert_refused("topic scale t", "does not keep its order");
     cluster.admin("send t hello --broker broker-0 --queue 7");
+    let cluster = restart(
+        cluster,
+        2,
+        "keepOrder: true, allowPause: true, writeQueues: 2",
+    );
+    await_list(&cluster, &json!({"broker-0": 2, "broker-1": 2}));
+    restart(cluster, 1, "")
+        .process
+        .said("the keys of broker-1 cannot be sent");
 }

@@ -75,6 +75,18 @@ impl Order {
         Some(order)
     }
 
+    /// As [`Self::align`], for a caller that comes only once: gives the brokers a moment to fix the first list.
+    pub(crate) async fn align_once(subject: Subject<'_>) -> Option<Self> {
+        for _ in 0..10 {
+            let order = Self::align(subject).await?;
+            if order.status.as_ref().map(|it| it.phase) != Some(OrderPhase::Fixing) {
+                return Some(order);
+            }
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        }
+        Self::align(subject).await
+    }
+
     /// Turns the attribute on or off wherever the topic is. Returns whether it has, or is to get, a fixed list.
     async fn switch(&mut self, subject: Subject<'_>) -> Result<bool, OrderError> {
         let (admin, name, topic, hosts) = subject;
@@ -127,8 +139,16 @@ impl Order {
         }
         let wanted = wanted_list(hosts, &topic.spec, &status.queues);
         let is_closed = |it: &&Host| it.address.is_none() && wanted.contains_key(&it.broker);
-        if status.phase == OrderPhase::Fixing || *status.target() == wanted {
+        let is_gone = |name: &&String| hosts.iter().all(|it| it.broker != **name);
+        // Asking again gives the topic back to a wanted group that has lost it.
+        let is_stalled = status.wanted.is_some() && !status.waits_for.is_empty();
+        if status.phase == OrderPhase::Fixing || (*status.target() == wanted && !is_stalled) {
             return Ok(rmq_admin::order_wait(status));
+        } else if let Some(gone) = status.queues.keys().find(is_gone) {
+            return Ok(Some(format!(
+                "the keys of {gone} cannot be sent: raise brokers.groups until it has left the list, or turn \
+                 keepOrder off and on again, which moves keys"
+            )));
         } else if topic.spec.managed == ManagedMode::AdoptOnly {
             return Ok(Some("the list differs (managed: AdoptOnly)".to_owned()));
         } else if let Some(host) = hosts.iter().find(is_closed) {
@@ -141,7 +161,7 @@ impl Order {
             Err(pause @ OrderError::NeedsPause) => Ok(Some(format!(
                 "{pause}: set spec.allowPause, or the annotation {ANNOTATION_ALLOW_PAUSE}={version}"
             ))),
-            other => other.map(|_| Some("the list of queues is changing".to_owned())),
+            other => other.map(|now| Some(rmq_admin::order_text(&now))),
         }
     }
 

@@ -124,6 +124,7 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
         .keys()
         .filter(|index| !desired.groups.contains_key(index));
     for index in surplus {
+        moves::abandon(&mut draft, *index);
         drain::plan(&mut draft, *index);
     }
     if !desired.hibernated {

@@ -135,6 +135,15 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: 
     draft.wait(component, None, WaitKind::Move, &reason);
 }
 
+/// A drain asks every member, so a group that is being removed gives up a temporary one that cannot run.
+pub(super) fn abandon(draft: &mut Draft<'_>, group: i32) {
+    let (seen, phase) = (draft.observed.groups.get(&group), Some(Leaving));
+    let extra = seen.and_then(|it| it.pod(it.extra()?));
+    if extra.is_some_and(PodSeen::is_broken) {
+        draft.step(Step::SetTemporary { group, phase });
+    }
+}
+
 struct Move<'a> {
     draft: &'a Draft<'a>,
     group: i32,

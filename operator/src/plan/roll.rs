@@ -367,6 +367,12 @@ pub fn halted_by(observed: &Observed) -> Option<&PodSeen> {
         return None;
     }
     let (servers, controllers) = (&observed.name_servers, &observed.controllers);
+    // That there is no room for one more member says nothing about the template.
+    let extras = observed
+        .groups
+        .values()
+        .filter_map(|it| it.pod(it.temporary?.ordinal));
+    let unplaced: Vec<_> = extras.filter(|pod| pod.node.is_none()).collect();
     let sets = observed
         .groups
         .values()
@@ -380,7 +386,10 @@ pub fn halted_by(observed: &Observed) -> Option<&PodSeen> {
     .find_map(|(pods, set)| {
         let revision = newest(set)?;
         pods.iter().find(|pod| {
-            pod.is_broken() && !pod.deleting && pod.revision.as_deref() == Some(revision)
+            pod.is_broken()
+                && !pod.deleting
+                && pod.revision.as_deref() == Some(revision)
+                && !unplaced.contains(pod)
         })
     })
 }
@@ -394,7 +403,7 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
     if draft.disturbs(index) {
         return;
     }
-    let may_go = |pod: &PodSeen| !pod.deleting && !pod.fence_asked;
+    let may_go = |pod: &PodSeen| !pod.deleting && !pod.fence_asked && !pod.stranded;
     if let Some(pod) = outdated(seen).find(|pod| pod.is_broken() && may_go(pod)) {
         draft.step(restart(component, pod, RestartReason::StuckWithOldTemplate));
         return;

@@ -201,6 +201,9 @@ fn every_move_ends_with_its_copies_whoever_is_killed_after_whichever_step() {
                 let pod = &mut hit.group().pods[at];
                 pod.ready = false;
                 let name = pod.name.clone();
+                // A member that is down is replaced on request without a copy.
+                let is_given_up = pod.replace_asked;
+                hit.least -= usize::from(is_given_up && hit.least > 1);
                 hit.world.no_room.insert(name);
                 hit.pass(usize::MAX);
                 hit.world.no_room.clear();

@@ -163,8 +163,11 @@ impl World {
                 // slept wakes with the others, since only a running one can be drained.
                 None => {
                     let as_is = self.applied.get(&component);
+                    let seen = self.observed.groups.get(&index);
+                    let leaver = seen.and_then(|it| it.temporary.filter(|_| it.extra().is_none()));
                     let replicas = match as_is {
                         _ if desired.hibernated => 0,
+                        _ if let Some(leaver) = leaver => leaver.ordinal,
                         Some(applied) => applied.replicas.max(1),
                         None => 1,
                     };

@@ -59,9 +59,9 @@ impl World {
             }
             Step::DeleteOwnVolume { uid, .. } => seen.cluster.volumes.retain(|it| it.uid != *uid),
             Step::SetTemporary { group, phase } => {
-                // The world puts in the ordinal when it settles.
-                let temporary = phase.map(|phase| crate::observe::Temporary { ordinal: 0, phase });
-                seen.groups.get_mut(group).unwrap().temporary = temporary;
+                let seen = seen.groups.get_mut(group).unwrap();
+                let ordinal = seen.extra().unwrap_or(seen.pods.len() as i32);
+                seen.temporary = phase.map(|phase| crate::observe::Temporary { ordinal, phase });
             }
             _ => seen.name_servers.replaced = None,
         }

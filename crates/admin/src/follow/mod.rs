@@ -230,6 +230,11 @@ impl Follower {
 
     fn spawn(&mut self, queue: Queue, span: Option<queue::Span>, start: StartAt) {
         self.known.insert(queue.clone());
+        // A topic that keeps its order holds a group back until it has an offset in each old queue.
+        if let Some(span) = span.filter(|_| self.shared.routes.current().data.queue_list.is_some())
+        {
+            self.consumed(&queue, span.next);
+        }
         let puller = Puller::new(Arc::clone(&self.shared), queue.clone(), self.sender.clone());
         self.tasks
             .spawn(async move { (queue, puller.run(span, start).await) });

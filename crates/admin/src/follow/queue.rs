@@ -45,7 +45,7 @@ pub(super) struct Shared {
 /// Where a task begins, and where it ends if it does.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
-    next: QueueOffset,
+    pub(super) next: QueueOffset,
     end: Option<QueueOffset>,
 }
 
@@ -96,10 +96,6 @@ impl Shared {
             StartAt::Timestamp(time) => admin.offset_at(addr, topic, queue.id, time).await?,
             StartAt::Offset(offset) => offset,
         };
-        // A topic that keeps its order holds a group back until it has an offset in each old queue.
-        if let (Some(group), Some(_)) = (&self.group, &route.data.queue_list) {
-            admin.commit(addr, group, topic, queue.id, next).await?;
-        }
         Ok(Span { next, end })
     }
 }

@@ -117,7 +117,19 @@ final class LiteParent implements AutoCloseable {
             })
             .build();
         open.add(consumer);
+        // On a busy host, 5.2.2 gets its queues before its start has ended, and then never polls them.
+        // Its next scan recreates the queues that it lacks.
+        Map<?, ?> queues = (Map<?, ?>) field(consumer, "processQueueTable");
+        if (((Number) field(consumer, "receptionTimes")).longValue() == 0) {
+            queues.clear();
+        }
         return new Reader(consumer, got);
+    }
+
+    private static Object field(LitePushConsumer consumer, String name) throws ReflectiveOperationException {
+        var field = consumer.getClass().getSuperclass().getDeclaredField(name);
+        field.setAccessible(true);
+        return field.get(consumer);
     }
 
     /** Does not wait: a consumer closes only when its long poll ends, after half a minute. */

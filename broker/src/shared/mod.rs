@@ -312,7 +312,10 @@ impl Shared {
         group: &str,
     ) -> Result<Option<Arc<SubscriptionGroupConfig>>, Failure> {
         let may_be_made = || {
-            self.settings.get().auto_create_subscription_group && GroupName::check(group).is_ok()
+            // Java's brokers have the tools' group from the start.
+            group == system::TOOLS_GROUP
+                || self.settings.get().auto_create_subscription_group
+                    && GroupName::check(group).is_ok()
         };
         match self.tables.groups().get(group) {
             None if !may_be_made() => Err(Failure::no_group(group)),

@@ -139,3 +139,10 @@ async fn pulls_of_a_client_that_left_do_not_wait_on() {
     connection.close();
     broker.reports("pullThreadPoolQueueSize", "0").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tools_browse_although_clients_may_create_no_group() {
+    let broker = with_messages("autoCreateSubscriptionGroup=false").await;
+    let pulled = broker.pull("TOOLS_CONSUMER", ("T", 0), 0).await;
+    assert_eq!(pulled.bodies.len(), 3);
+}

@@ -11,7 +11,6 @@ use crate::run::{
 use rmq_admin::{AdminClient, TargetError};
 use rmq_operator_api::{ConsumerGroup, ManagedMode, Topic, User, UserQuota};
 use rmq_types::TopicName;
-use std::collections::BTreeMap;
 use std::error::Error;
 
 type Failure = Box<dyn Error + Send + Sync>;
@@ -37,33 +36,40 @@ impl LocalCluster {
             leaves: false,
         };
         let hosts: Vec<Host> = (0..).zip(self.plan.groups()).map(host).collect();
-        let mut lists = BTreeMap::new();
         for (name, topic) in topics {
+            let mut list = None;
             if let Some(order) = Box::pin(Order::align_once((&admin, name, topic, &hosts))).await {
                 let is_new = order.status.is_none() && !order.homes.is_empty();
                 let wait = order.wait.filter(|_| !is_new);
                 failures.extend(wait.map(|why| format!("topic {name}: {why}")));
-                lists.insert(name.as_str(), order.homes);
+                list = Some(order.homes);
+            }
+            // On all groups before the next topic, because brokers fix its list as soon as its queues stay the same.
+            for Host {
+                index,
+                broker,
+                address,
+                ..
+            } in &hosts
+            {
+                let is_meant = match &list {
+                    Some(list) => list.contains_key(broker),
+                    None => topic.spec.groups.is_empty() || topic.spec.groups.contains(index),
+                };
+                if let Some(at) = address.as_deref().filter(|_| is_meant)
+                    && let Err(error) = Box::pin(put_topic(&admin, (broker, at), name, topic)).await
+                {
+                    failures.push(format!("cannot apply topic {name} to {broker}: {error}"));
+                }
             }
         }
-        for (index, group) in (0..).zip(self.plan.groups()) {
+        for group in self.plan.groups() {
             let Some(master) = master(&group) else {
                 failures.push(format!(
                     "{group} has no master, so topics and consumer groups were not applied to it"
                 ));
                 continue;
             };
-            let is_meant = |topic: &Topic| match lists.get(topic.topic_name()) {
-                Some(list) => list.contains_key(&group),
-                None => topic.spec.groups.is_empty() || topic.spec.groups.contains(&index),
-            };
-            for (name, topic) in topics.iter().filter(|(_, topic)| is_meant(topic)) {
-                if let Err(error) =
-                    Box::pin(put_topic(&admin, (&group, &master.address), name, topic)).await
-                {
-                    failures.push(format!("cannot apply topic {name} to {group}: {error}"));
-                }
-            }
             for wanted in consumer_groups {
                 if let Err(error) =
                     Box::pin(put_group(&admin, (&group, &master.address), wanted)).await

@@ -115,7 +115,12 @@ fn waiting_for_pods(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted:
 
 /// Live keys that differ, and those that were set once and are no longer asked for.
 fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWanted) {
-    for (ordinal, broker) in seen.known_brokers() {
+    // A temporary member that leaves is stopping, and would refuse them.
+    let leaver = seen
+        .temporary
+        .filter(|_| seen.extra().is_none())
+        .map(|it| it.ordinal);
+    for (ordinal, broker) in seen.known_brokers().filter(|it| Some(it.0) != leaver) {
         let mut keys = different(&wanted.live_config, &broker.config);
         for key in &seen.managed_keys {
             if let (false, Some(default)) = (

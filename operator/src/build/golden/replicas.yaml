@@ -178,7 +178,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: ce4af1b04312b862
+    rocketmq.rs/applied-hash: 0119e3550e5f24cb
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -571,6 +571,30 @@ spec:
         (rocketmq_migration_failing{namespace="mq",rocketmq_rs_cluster="shop"} +
         rocketmq_migration_stray_bytes{namespace="mq",rocketmq_rs_cluster="shop"}) > 0
       for: 2m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
+    - alert: RocketMQOrderedTopicClosed
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqorderedtopicclosed
+        summary: "shop: a topic that keeps its order refuses sends until its masters agree on its queues"
+      expr: >-
+        max by (topic)
+        (rocketmq_order_closed{namespace="mq",rocketmq_rs_cluster="shop"}) == 1
+      for: 2m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: critical
+    - alert: RocketMQOrderedScalingLate
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqorderedscalinglate
+        summary: "shop: a topic that keeps its order has been changing its queues for an hour"
+      expr: >-
+        max by (topic)
+        (rocketmq_order_changing{namespace="mq",rocketmq_rs_cluster="shop"}) == 1
+      for: 1h
       labels:
         namespace: mq
         rocketmq_rs_cluster: shop

@@ -73,9 +73,10 @@ impl BrokerResource for User {
         let outcome = on_every_master(parts, |master| async move {
             admin.put_user_at(&master, info).await?;
             // A withdrawal may have overtaken this reconcile.
-            let stores = &parts.context.stores;
-            let latest = || stores.cluster(self.home(), &self.spec.cluster);
-            if self.is_guest() && latest().is_some_and(|it| !teams::is_granted(self, &it)) {
+            let clusters = &parts.context.stores.clusters;
+            let latest = clusters.named(self.home(), &self.spec.cluster);
+            let latest = latest.as_ref().and_then(|it| it.0.as_ref().ok());
+            if self.is_guest() && latest.is_some_and(|it| !teams::is_granted(self, it)) {
                 return teams::disable(admin, &master, info.clone()).await;
             }
             if let Some(acl) = valid_acl {

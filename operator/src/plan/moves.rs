@@ -221,7 +221,9 @@ impl Move<'_> {
     fn obstacle(&self, at: i32) -> Option<&String> {
         let refused = || self.seen.set.as_ref()?.refused.as_ref();
         let stuck = self.seen.pod(at).and_then(|pod| pod.stuck.as_ref());
-        stuck.map(|it| &it.message).or_else(refused)
+        let why = stuck.map(|it| &it.message).or_else(refused);
+        // Every new pod waits a moment for the old claim to go.
+        why.filter(|it| !it.ends_with("is being deleted"))
     }
 
     /// Goes on with `then` once nothing is left at the temporary member's ordinal.

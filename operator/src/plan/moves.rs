@@ -204,7 +204,8 @@ impl Move<'_> {
         let (pod, is_empty) = (seen.pod(at), !seen.volume_is(at, VolumePhase::Bound));
         let is_spare = !seen.in_sync(at) && (is_empty || incomplete(seen, wanted, at).is_none());
         let is_late = |it: &PodSeen| self.draft.now.since(it.created_at) >= ROOM_WITHIN_MILLIS;
-        let has_no_room = self.obstacle(at).is_some() && pod.is_none_or(is_late);
+        let has_run = pod.is_some_and(|it| it.labels.role.is_some());
+        let has_no_room = !has_run && self.obstacle(at).is_some() && pod.is_none_or(is_late);
         let is_asked = self.due.iter().any(|pod| pod.replace_asked);
         if is_spare && has_no_room && is_asked && wanted.candidates() > 1 {
             return Some(NoRoom);

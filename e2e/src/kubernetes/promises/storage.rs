@@ -112,7 +112,7 @@ pub(super) fn kills(kube: &KubeCluster) -> Found {
         "--count",
         "100",
     ])?;
-    let edit = json!({"storage": {"size": "512Mi", "retainPolicy": "Delete"}, "config": {"haCopyBytesPerSecond": "1"}});
+    let edit = json!({"storage": {"size": "512Mi", "retainPolicy": "Delete"}, "config": {"haCopyBytesPerSecond": "524288"}});
     let mut hit = BTreeSet::new();
     let kill = |status: &Value| {
         let reason = status["transition"]["reason"].as_str().unwrap_or_default();

@@ -66,8 +66,8 @@ func (l load) consume(topic string, number int, ordered bool) {
 		for _, m := range messages {
 			began := now()
 			time.Sleep(work)
-			if keyed(topic) && exists(filepath.Join(filepath.Dir(l.until), "crawl")) {
-				time.Sleep(3 * time.Second)
+			for keyed(topic) && exists(filepath.Join(filepath.Dir(l.until), "crawl")) {
+				time.Sleep(time.Second)
 			}
 			l.journal.Printf("handled\t%s\t%s\t%d\t%d\t%d\t%d", topic, m.Body, m.Queue.QueueId, began, now(), number)
 		}

@@ -35,8 +35,8 @@ pub(super) const TESTS: &[(&str, Test)] = &[
 
 /// One route refresh and five seconds.
 const PAUSE_MAX: Duration = Duration::from_secs(35);
-/// Enough for a consumer that crawls to stay behind throughout that pause.
-const BACKLOG: usize = 500;
+/// The sends on each side of a barrier while the consumers stall.
+const BACKLOG: usize = 200;
 /// The sends in which every key occurs.
 const ALL_KEYS: usize = 2000;
 

@@ -213,7 +213,7 @@ impl Applications {
         })
     }
 
-    /// As [`Self::through`], while the consumers of keyed topics crawl: from `sends` before `act` to as many after it.
+    /// As [`Self::through`], while the consumers of keyed topics stall: from `sends` before `act` to as many after it.
     pub(crate) fn through_backlog(
         &mut self,
         event: &'static str,

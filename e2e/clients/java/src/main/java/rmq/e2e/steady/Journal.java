@@ -20,8 +20,6 @@ public final class Journal {
     /** Every second message of such a topic has one of these, so that a short backlog can be overtaken too. */
     private static final int HOT_KEYS = 16;
     private static final Duration KEYED_PACE = Duration.ofMillis(20);
-    /** What such a message takes while the file {@code crawl} exists. */
-    private static final Duration CRAWL = Duration.ofSeconds(3);
     private static final int KEYS = 8;
     private static final Duration PACE = Duration.ofMillis(50);
     /** Long enough for two consumers that own one queue to be seen working at the same time. */
@@ -67,11 +65,13 @@ public final class Journal {
         }).start();
     }
 
-    /** Handles one delivery. */
+    /** Handles one delivery. That of a keyed topic does not end while the file {@code crawl} exists. */
     public void consume(String topic, int consumer, int queue, byte[] body) {
         long began = now();
-        boolean crawls = topic.endsWith("-keyed") && Files.exists(until.resolveSibling("crawl"));
-        LockSupport.parkNanos((crawls ? CRAWL : WORK).toNanos());
+        while (topic.endsWith("-keyed") && Files.exists(until.resolveSibling("crawl"))) {
+            LockSupport.parkNanos(Duration.ofSeconds(1).toNanos());
+        }
+        LockSupport.parkNanos(WORK.toNanos());
         write("handled", topic, new String(body), queue, began, now(), consumer);
     }
 

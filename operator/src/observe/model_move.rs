@@ -63,6 +63,14 @@ impl GroupSeen {
         (phase == TemporaryPhase::Needed).then_some(ordinal)
     }
 
+    /// Whether the claim with this UID was made for the temporary member. If replicas are removed during a move, a
+    /// former member takes that part: its claim is from before the edit, or has another one above it.
+    #[must_use]
+    pub fn is_scratch(&self, uid: &str) -> bool {
+        let last = self.volumes.values().next_back();
+        self.temporary.is_some() && last.is_some_and(|it| it.uid == uid && it.made_for.is_none())
+    }
+
     /// Whether member `ordinal` has a volume in that phase.
     #[must_use]
     pub fn volume_is(&self, ordinal: i32, phase: VolumePhase) -> bool {

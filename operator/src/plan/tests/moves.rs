@@ -370,3 +370,16 @@ fn groups_move_one_after_the_other() {
     let groups: Vec<_> = steps.iter().map(Step::component).collect();
     assert_eq!(groups, [0, 0, 0, 1, 1, 1].map(Component::Group));
 }
+
+#[test]
+fn the_volume_of_a_replica_that_is_removed_during_a_move_does_not_count_as_temporary() {
+    let mut run = Run::of("replicasPerGroup: 2").edit(FAST);
+    run.waits_for(7, "moving");
+    let uids = run.volumes();
+    assert!(run.group().is_scratch(&uids[3]));
+    (run.shape, run.least) = (PAIR, 2);
+    let mut run = run.edit(FAST);
+    run.pass(0);
+    assert_eq!(run.group().extra(), Some(2));
+    assert!(!run.group().is_scratch(&uids[2]));
+}

@@ -67,7 +67,7 @@ impl Hands<'_> {
 
     pub(super) async fn delete_volume(&self, group: i32, claim: &str, uid: &str) -> Done {
         let seen = self.observed.groups.get(&group);
-        if !self.desired.is_let_go() && seen.is_some_and(|it| it.temporary.is_none()) {
+        if !self.desired.is_let_go() && seen.is_some_and(|it| !it.is_scratch(uid)) {
             let volume = self.observed.volumes().find(|it| it.uid == uid);
             self.retain(volume).await?;
         }

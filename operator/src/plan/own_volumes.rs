@@ -111,7 +111,9 @@ pub(super) fn plan(draft: &mut Draft<'_>, component: Component) {
     {
         draft.step(Step::RefillNameServers);
     }
-    pods.iter().for_each(|pod| grow(draft, &servers, pod));
+    for pod in pods {
+        grow(draft, &servers, pod);
+    }
     let after = desired.replace_lost_after_millis();
     let lost = pods.iter().find(|pod| pod.is_lost_for(after, draft.now));
     let leader = observed.controllers.leader(set.replicas);

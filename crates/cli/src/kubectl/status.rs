@@ -34,7 +34,10 @@ pub(super) async fn show(server: &Server, cluster: Option<&str>) -> anyhow::Resu
     );
     let groups = server.api::<Guarded<BrokerGroup>>();
     let groups = groups.list(&ListParams::default()).await?.items;
-    let groups: Vec<_> = groups.into_iter().flat_map(|group| group.0).collect();
+    let groups: Vec<_> = groups
+        .into_iter()
+        .filter_map(|group| group.0.ok())
+        .collect();
     let screens: Vec<String> = clusters
         .iter()
         .map(|cluster| {

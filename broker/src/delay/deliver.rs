@@ -30,7 +30,7 @@ pub(crate) fn run(delays: &Delays) {
     while delays.scheduler.wait() {
         let mut wait = NAP;
         // A replica delivers nothing and keeps what its master told: it may be elected after a power cut.
-        let levels = if delays.may_deliver() {
+        let levels = if delays.shared.role.is_in_office() {
             delays.table.levels.len()
         } else {
             0
@@ -103,7 +103,7 @@ fn deliver_level(delays: &Delays, level: i32) -> Next {
             return ControlFlow::Break(());
         }
         let _delivering = delays.delivering.lock();
-        refused = !(delays.may_deliver() && deliver(&delays.shared, record));
+        refused = !(delays.shared.role.is_in_office() && deliver(&delays.shared, record));
         if refused {
             return ControlFlow::Break(());
         }

@@ -10,7 +10,7 @@ mod rest;
 mod table;
 mod waiting;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rmq_protocol::{body::DelayOffsets, remoting::request_code};
@@ -19,15 +19,13 @@ use rmq_types::{CommitLogOffset, system::SCHEDULE_TOPIC};
 use crate::{
     files::{LoadError, PersistError},
     metadata::{Changes, TakeOverError},
-    shared::{Promotion, ReplicatedTable, Scheduler, Shared, Stamp, Subsystem},
+    shared::{Promotion, ReplicatedTable, Scheduler, Shared, Stamp, Subsystem, wait_for_delivery},
 };
 
 pub(crate) use rest::rest;
 pub(crate) use table::{ADDED_BYTES, DelayTable, queue_of};
 
 const FILE: &str = "delayOffset.json";
-/// A delivery that waits longer for a stalled disk must not hold up a hand-over; it is repeated.
-const DELIVERY_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The delay levels of a broker.
 #[derive(Debug)]
@@ -50,11 +48,6 @@ impl Delays {
             delivering: Mutex::default(),
         }
     }
-
-    /// A delivery behind a master's last record of progress would be repeated by the next master.
-    fn may_deliver(&self) -> bool {
-        self.shared.role.leads() && !self.shared.role.is_stopping()
-    }
 }
 
 impl Subsystem for Delays {
@@ -72,7 +65,7 @@ impl Subsystem for Delays {
     }
 
     fn fence(&self) {
-        drop(self.delivering.try_lock_for(DELIVERY_WAIT_MAX));
+        wait_for_delivery(&self.delivering);
     }
 
     fn close(&self) {

@@ -223,7 +223,7 @@ impl Deletions {
         let (shared, _deleting) = (&self.shared, self.deleting.lock());
         self.join()?;
         let (news, due) = self.judge();
-        if news.is_empty() || !shared.role.leads() || shared.role.is_stopping() {
+        if news.is_empty() || !shared.role.is_in_office() {
             return Ok(());
         }
         let outcome = self.carry_out(&news, &due);

@@ -60,7 +60,7 @@ pub(super) fn walk<S>(
     after_slice: impl Fn(&mut S),
 ) {
     let (shared, mut cursor) = (&lite.shared, Some(0));
-    while let Some(at) = cursor.filter(|_| shared.role.leads() && !shared.role.is_stopping()) {
+    while let Some(at) = cursor.filter(|_| shared.role.is_in_office()) {
         cursor = (shared.store).light_queues(prefix, at, |name, queue| visit(state, name, queue));
         after_slice(state);
         tick(lite);

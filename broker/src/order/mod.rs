@@ -206,7 +206,7 @@ impl Orders {
                 continue;
             }
             self.scheduler.wake_in(ROUND);
-            if !self.shared.role.leads() || self.shared.role.is_stopping() {
+            if !self.shared.role.is_in_office() {
                 return;
             }
             let Ok(masters) = masters.get_or_insert_with(|| self.masters()) else {

@@ -162,7 +162,7 @@ impl GroupMarks {
     pub(crate) fn take_news(&self, pops: &Pops, epoch: MasterEpoch) -> Option<Vec<u8>> {
         let moved = std::mem::take(&mut *self.moved.lock());
         // The last word before another master is whole: the machine bounds what only memory holds.
-        let goes_on = pops.shared.role.leads() && !pops.shared.role.is_stopping();
+        let goes_on = pops.shared.role.is_in_office();
         let blocks_max = if goes_on { BLOCKS_MAX } else { usize::MAX };
         let looked = moved.iter().map(|cell| look(pops, cell, blocks_max));
         self.news(pops, epoch, looked.collect(), goes_on)

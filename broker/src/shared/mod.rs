@@ -91,7 +91,7 @@ pub(crate) use replicated::{FileState, NEXT_PAGE_FIELD, PAGE_FIELD, ReplicatedTa
 pub(crate) use request::{Call, KeptCall};
 pub(crate) use role::{Needs, Replication, RoleState};
 pub(crate) use scheduler::Scheduler;
-pub(crate) use subsystem::{Promotion, Registry, Subsystem};
+pub(crate) use subsystem::{Promotion, Registry, Subsystem, wait_for_delivery};
 pub(crate) use tables::Tables;
 pub(crate) use tally::Tally;
 pub(crate) use work::Workers;

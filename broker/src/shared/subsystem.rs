@@ -83,6 +83,11 @@ pub(crate) trait Subsystem: Send + Sync {
     fn stop(&self) {}
 }
 
+/// Waits for the delivery that holds the lock. One on a stalled disk must not hold up a hand-over, and is repeated.
+pub(crate) fn wait_for_delivery<T>(delivering: &parking_lot::Mutex<T>) {
+    drop(delivering.try_lock_for(std::time::Duration::from_secs(1)));
+}
+
 /// The log that a new master takes over.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Promotion {

@@ -37,7 +37,7 @@ use rmq_types::CommitLogOffset;
 use crate::{
     files::{LoadError, PersistError},
     metrics::Page,
-    shared::{Promotion, Scheduler, Shared, Subsystem},
+    shared::{Promotion, Scheduler, Shared, Subsystem, wait_for_delivery},
 };
 use files::IndexFiles;
 use log::{Reader, TimerLog};
@@ -194,11 +194,6 @@ impl Timers {
         self.pop_records_imported.store(imported, Ordering::Release);
         self.close();
     }
-
-    fn wait_for_batch(&self) {
-        // A batch that waits for a stalled disk must not hold up a failover; it is delivered again.
-        drop(self.delivering.try_lock_for(SLEEP_MAX));
-    }
 }
 
 impl Subsystem for Timers {
@@ -236,11 +231,11 @@ impl Subsystem for Timers {
     }
 
     fn fence(&self) {
-        self.wait_for_batch();
+        wait_for_delivery(&self.delivering);
     }
 
     fn demote(&self) {
-        self.wait_for_batch();
+        wait_for_delivery(&self.delivering);
     }
 
     fn wake(&self) {

@@ -38,7 +38,7 @@ pub(super) fn run(transactions: &Transactions) {
             (transactions.charges.lock()).retain(|offset, _| ledger.is_open(*offset));
         }
         // Also on a volume that refuses sends: old files go only after copies and progress are written.
-        let leads = shared.role.leads() && !shared.role.is_stopping();
+        let leads = shared.role.is_in_office();
         let moves_more = state.ledger.as_mut().filter(|_| leads).is_some_and(|ledger| {
             keep::move_oldest(transactions.queues(), ledger).unwrap_or_else(|error| {
                 tracing::warn!(%error, "cannot move an open transaction out of an old log file; will retry");

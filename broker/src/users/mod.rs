@@ -202,8 +202,7 @@ impl Subsystem for Users {
         // The overlap of a password ends without a request.
         self.shared.access.close_revoked();
         self.reload_keys();
-        if self.shared.role.leads()
-            && !self.shared.role.is_stopping()
+        if self.shared.role.is_in_office()
             && self.needs_resealing.swap(false, Ordering::Relaxed)
             && let Err(failure) = self.reseal()
         {

@@ -256,6 +256,11 @@ impl RoleState {
         self.closed() == 0 && self.member().is_none_or(|one| one.admits())
     }
 
+    /// Whether it leads and is not stopping. The next master would repeat what follows the last record of progress.
+    pub(crate) fn is_in_office(&self) -> bool {
+        self.leads() && !self.is_stopping()
+    }
+
     /// Whether this broker is the one that keeps the offsets of readers now.
     pub(crate) fn keeps_progress(&self) -> bool {
         self.closed() == 0 && self.member().is_none_or(|one| one.admits_progress())

@@ -6,7 +6,7 @@
 
 use rmq_types::{CommitLogOffset, Moment};
 
-use crate::LinkId;
+use crate::{LinkId, batching::LATE_MILLIS};
 
 /// One replica.
 #[derive(Clone, Debug)]
@@ -36,6 +36,12 @@ pub(crate) struct Follower {
     pub(crate) caught_up_at: Moment,
     /// It had all that there was when the log was looked at last.
     pub(crate) complete: bool,
+    /// While bytes are under way: when the first was sent, or the replica last acknowledged more.
+    pub(crate) awaited_since: Option<Moment>,
+    /// Its round trips are too short to be late.
+    pub(crate) is_near: bool,
+    /// How many replicas had acknowledged as much before it did.
+    pub(crate) place: usize,
     /// The end of the log at a moment; once it is acknowledged, the replica was caught up then.
     mark: (CommitLogOffset, Moment),
 }
@@ -57,6 +63,9 @@ impl Follower {
             lost_at: None,
             caught_up_at: now,
             complete: false,
+            awaited_since: None,
+            is_near: false,
+            place: 0,
             mark: (end, now),
         }
     }
@@ -67,6 +76,7 @@ impl Follower {
         self.link = Some(link);
         self.learner = learner;
         self.acked = None;
+        self.awaited_since = None;
         self.told = CommitLogOffset::default();
         self.in_transfer = false;
         self.heard_at = now;
@@ -84,6 +94,16 @@ impl Follower {
                 self.base = CommitLogOffset::default();
             }
         }
+        if self.acked < Some(offset) {
+            // Only the last transfer's time is known, and so only its round trip.
+            let was_quick = if offset >= self.sent {
+                now.since(self.sent_at) < LATE_MILLIS
+            } else {
+                self.is_near
+            };
+            self.is_near = was_quick && self.awaited_since.is_some() && !self.is_late(now);
+            self.awaited_since = (offset < self.sent).then_some(now);
+        }
         self.acked = Some(offset);
         self.sent = self.sent.max(offset);
         self.complete = offset >= end;
@@ -95,6 +115,11 @@ impl Follower {
         if offset >= self.mark.0 {
             self.mark = (end, now);
         }
+    }
+
+    pub(crate) fn is_late(&self, now: Moment) -> bool {
+        self.awaited_since
+            .is_some_and(|since| now.since(since) >= LATE_MILLIS)
     }
 
     pub(crate) fn unlinked(&mut self, now: Moment) {

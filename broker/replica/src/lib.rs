@@ -37,7 +37,7 @@
 //!
 //! *Links, master's side.* One task a replica: hello (ours) or the peer's address among the
 //! registered ones (Java), handshake to [`Master::linked`], answer with [`Master::epochs`]; then
-//! acknowledgements to [`Master::acked`] and, whenever the log grew or an acknowledgement came,
+//! acknowledgements to [`Master::acked`] and, after each of them, each append and at [`Master::transfer_due`],
 //! [`Master::next_transfer`] until it gives nothing; the bytes go from the log to the socket. A
 //! refusal closes the link. There is no queue: a slow replica is a smaller `sent`.
 //!
@@ -45,11 +45,13 @@
 //! [`Replica::linked`]. Each [`ReplicaAction`] is performed and reported before the next frame is
 //! handed in; frames wait in the socket.
 //!
-//! *Sets.* [`Master::tick`] every 100 ms; proposals go to the controllers as request 1001.
+//! *Sets.* [`Master::tick`] every 50 ms, unless [`Master::may_rest_until`] allows a longer pause; proposals
+//! go to the controllers as request 1001.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 mod ack;
+mod batching;
 mod epochs;
 mod follower;
 mod growth;

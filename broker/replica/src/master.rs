@@ -212,6 +212,8 @@ pub struct Master {
     acknowledged: CommitLogOffset,
     deposed: bool,
     pub(crate) epoch_stored: bool,
+    /// Bytes may wait for more.
+    pub(crate) batches: bool,
 }
 
 impl Master {
@@ -244,6 +246,8 @@ impl Master {
             acknowledged: confirmed.min(epoch.start),
             deposed: false,
             epoch_stored: true,
+            // Flushes form batches already, and vary too much to rely on one replica.
+            batches: !options.sync_flush,
             epochs,
         })
     }
@@ -471,9 +475,17 @@ impl Master {
         offset: CommitLogOffset,
     ) -> Result<(), LinkRefused> {
         let end = self.log_end;
+        let place = self
+            .followers
+            .values()
+            .filter(|it| it.acked >= Some(offset))
+            .count();
         let follower = self.by_link(link).ok_or(LinkRefused::NoHandshake)?;
         if offset > end {
             return Err(LinkRefused::Beyond { acked: offset, end });
+        }
+        if follower.acked < Some(offset) {
+            follower.place = place;
         }
         follower.acked(now, offset, end);
         Ok(())
@@ -491,15 +503,7 @@ impl Master {
         followers.find(|follower| follower.link == Some(link))
     }
 
-    /// Whether a replica is to hear soon what is acknowledged, though the log may not grow.
-    #[must_use]
-    pub fn owes_news(&self, link: LinkId) -> bool {
-        let mut followers = self.followers.values();
-        let follower = followers.find(|follower| follower.link == Some(link));
-        follower.is_some_and(|follower| follower.in_transfer && follower.told < self.acknowledged)
-    }
-
-    /// What to send next over a link; nothing while its window is full or there is nothing new. The
+    /// What to send next over a link; nothing while its window is full, nothing is new or a batch is forming. The
     /// caller sends it: asked again, the machine goes on after it.
     pub fn next_transfer(
         &mut self,
@@ -508,6 +512,7 @@ impl Master {
     ) -> Result<Option<Transfer>, LinkRefused> {
         let (min, end, last_file) = (self.log_min, self.log_end, self.last_file);
         let (confirm, options, epoch) = (self.acknowledged, self.options, self.epoch);
+        let holds_back = self.holds_back(now, link);
         let follower = self.by_link(link).ok_or(LinkRefused::NoHandshake)?;
         let (Some(acked), true) = (follower.acked, follower.in_transfer) else {
             return Ok(None);
@@ -532,6 +537,9 @@ impl Master {
         if from < min {
             return Err(LinkRefused::Deleted { needs: from, min });
         }
+        if holds_back {
+            return Ok(None);
+        }
         let under_way = from.get().saturating_sub(acked.max(follower.base).get());
         let window = options.window_bytes_max.saturating_sub(under_way);
         let silence = now.since(follower.sent_at);
@@ -551,6 +559,7 @@ impl Master {
         }
         follower.sent_at = now;
         follower.told = confirm;
+        follower.awaited_since.get_or_insert(now);
         let (epoch, epoch_end) = self.epochs.at(from, end).unwrap_or((epoch, end));
         let bytes = epoch_end.get() - from.get();
         let bytes = bytes.min(window).min(u64::from(options.batch_bytes_max));

@@ -159,6 +159,25 @@ impl Master {
         settled.then_some((self.epoch.epoch, self.change.epoch))
     }
 
+    /// Whether [`Master::tick`] has nothing to do before `then`, provided that no link begins or ends.
+    #[must_use]
+    pub fn may_rest_until(&self, then: Moment) -> bool {
+        let is_steady = |(id, follower): (&BrokerId, &Follower)| {
+            let is_member = self.set().contains(id);
+            if follower.link.is_none() {
+                return !is_member;
+            }
+            follower.in_transfer
+                && is_member != follower.learner
+                && !(is_member && self.leaves(then, *id))
+                && then.since(follower.heard_at) <= self.options.idle_max
+        };
+        self.epoch_stored
+            && !self.change.in_doubt
+            && self.settled().is_some()
+            && self.followers.iter().all(is_steady)
+    }
+
     /// What is due.
     pub fn tick(&mut self, now: Moment) -> Vec<MasterAction> {
         let mut actions = Vec::new();

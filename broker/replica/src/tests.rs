@@ -1,5 +1,6 @@
 //! Both machines, alone and against each other.
 
+mod batching;
 mod machine;
 mod master;
 mod pair;

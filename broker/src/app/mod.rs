@@ -146,7 +146,7 @@ impl Broker {
         tasks.spawn(upkeep::run(Arc::clone(&features)));
         tasks.spawn(integrity::scrub(Arc::clone(&features.integrity)));
         tasks.spawn(integrity::repair(Arc::clone(&features.integrity)));
-        let group = replication::start(&shared, for_replicas)?;
+        let group = replication::start(&shared, for_replicas, &io)?;
         tasks.spawn(migrate::follow::run(Arc::clone(&features.follower)));
         tasks.spawn(Arc::clone(&features.cut_overs).run());
         let threads = start_threads(&features)?;

@@ -8,7 +8,7 @@
 //! | `membership` | the volume's record of its group, and fencing an epoch |
 //! | `vouch` | the lease that replicas give while no controller answers |
 //! | `start` | opening a member, and leaving the group in order |
-//! | `run` | the thread: its port, its links, what is due |
+//! | `run` | the thread: roles, the link to the master, what is due |
 //! | `port`, `transport` | who may connect, and a link's bytes with or without TLS |
 //! | `to_replica`, `to_master` | a link, seen from either end |
 //! | `behind` | a replica whose log ends before its master's begins |
@@ -25,9 +25,9 @@
 //! and its epoch, and gives the master a lease of 3 s. While no controller answers, the master gets that lease from its
 //! replicas (`replication/vouch.rs`). A send on a master looks at one atomic time, is appended, and its answer waits
 //! (`shared/commit.rs`) until the machine in `broker/replica` has heard from enough replicas; readers see nothing above
-//! that place. The answer to a longer invisible time waits likewise. One thread (`replication/run.rs`) owns the port
-//! for replicas, all links and every change of role: bytes go from the log's mapping to the socket and from the socket
-//! into the replica's log, an action and its report are never parted. With mutual TLS, a connection becomes a link only
+//! that place. The answer to a longer invisible time waits likewise. One thread (`replication/run.rs`) makes every
+//! change of role and owns the links, except that a master's only I/O thread serves its replicas itself. Bytes go from
+//! the log's mapping to the socket and from the socket into the replica's log. With mutual TLS, a connection becomes a link only
 //! after its handshake (`replication/port`).
 //!
 //! Changes of topics, groups, offsets, delays and the marks of young pops are records of a system topic in the same
@@ -37,7 +37,8 @@
 //!
 //! **Invariant:** roles change on the replication thread alone, which also does every action of a
 //! replica and reports it before anything else happens there. The machine's lock is never held while
-//! something is waited for. A broker without controllers has none of this.
+//! something is waited for. Whoever waits for an acknowledgement holds no lock that an I/O thread takes. A broker
+//! without controllers has none of this.
 
 mod behind;
 mod capabilities;

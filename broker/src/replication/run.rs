@@ -1,18 +1,19 @@
-//! The replication thread: the port for replicas, links, roles, and what is due.
+//! The replication thread: roles, the link to the master, and what is due.
 //!
-//! **Invariant:** everything here runs on one thread, so that an action of a replica and its report
-//! cannot be parted, and a change of role meets no link at work. What waits for a disk may therefore
-//! be called directly; heartbeats leave from elsewhere.
+//! **Invariant:** a replica's link and the changes of role run on this one thread, so that an action of a replica
+//! and its report cannot be parted. What waits for a disk may therefore be called directly; heartbeats leave from
+//! elsewhere.
 
 use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 
-use rmq_replica::{FOLLOWERS_MAX, MasterAction};
+use rmq_replica::MasterAction;
 use rmq_store::MessageStore;
 use rmq_types::{Backoff, MasterEpoch};
 use tokio::{
     net::TcpListener,
+    runtime::Handle,
     task::JoinSet,
-    time::{Instant, MissedTickBehavior, interval, sleep, sleep_until},
+    time::{Instant, sleep, sleep_until},
 };
 
 use super::{membership, migration, port::Port, role, setback::Setback, to_master, to_replica};
@@ -21,60 +22,50 @@ use crate::shared::{
     role::{Proposal, Role},
 };
 
-const TICK: Duration = Duration::from_millis(50);
-/// Links and greetings at one time.
-const LINKS_MAX: usize = 2 * FOLLOWERS_MAX;
+/// Between two looks while something is about to change, and while nothing is.
+const TICK_MILLIS: u64 = 50;
+const REST_MILLIS: u64 = 1000;
 /// The first retry with a new master comes soon, because it may have taken office a moment later.
 const REDIAL: Backoff = Backoff::new(Duration::from_millis(4), Duration::from_millis(100));
-/// Rest after the system refused to accept.
-const ACCEPT_REST: Duration = Duration::from_millis(100);
 
 /// Starts the thread; [`Replication::stop`] ends it.
 pub(crate) fn start(
     shared: &Arc<Shared>,
     replication: &Arc<Replication>,
     listener: std::net::TcpListener,
+    io_threads: &[Handle],
 ) -> io::Result<JoinHandle<()>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let listener = {
-        let _entered = runtime.enter();
-        TcpListener::from_std(listener)?
+    // A single I/O thread serves the replicas too, and a send then wakes no other thread. One of several would
+    // save few wake-ups, and would be saturated long before the others.
+    let home = match io_threads {
+        [only] => only,
+        _ => runtime.handle(),
     };
+    let port = {
+        let _entered = home.enter();
+        Port::new(TcpListener::from_std(listener)?, shared.peers.tls.clone())
+    };
+    let mut tasks = JoinSet::new();
+    tasks.spawn_on(
+        to_replica::accept(Arc::clone(shared), Arc::clone(replication), port),
+        home,
+    );
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     std::thread::Builder::new()
         .name("replication".to_owned())
-        .spawn(move || runtime.block_on(run(shared, replication, listener)))
+        .spawn(move || runtime.block_on(run(shared, replication, tasks)))
 }
 
-async fn run(shared: Arc<Shared>, replication: Arc<Replication>, listener: TcpListener) {
-    let mut port = Port::new(listener, shared.peers.tls.clone());
-    let mut tasks = JoinSet::new();
-    let mut tick = interval(TICK);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+async fn run(shared: Arc<Shared>, replication: Arc<Replication>, mut tasks: JoinSet<()>) {
     let mut pace = Pace::new(MasterEpoch::default());
     let setback = Arc::new(Setback::default());
     while !replication.is_over() {
         tokio::select! {
-            accepted = port.accept() => match accepted {
-                Ok(accepted) if tasks.len() < LINKS_MAX => {
-                    let link = replication.new_link();
-                    let serving =
-                        to_replica::serve(Arc::clone(&shared), Arc::clone(&replication), accepted, link);
-                    replication.keep_link(link, tasks.spawn(serving));
-                }
-                Ok(accepted) => tracing::warn!(
-                    peer = %accepted.peer,
-                    "closed a replication connection: too many are open"
-                ),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a replication connection");
-                    sleep(ACCEPT_REST).await;
-                }
-            },
             () = replication.wake.notified() => {}
-            _ = tick.tick() => {}
+            () = sleep(pause(&replication)) => {}
             () = sleep_until(pace.next), if Instant::now() < pace.next => {}
             Some(ended) = tasks.join_next() => {
                 if let Err(error) = ended && error.is_panic() {
@@ -101,6 +92,20 @@ async fn run(shared: Arc<Shared>, replication: Arc<Replication>, listener: TcpLi
         }
     }
     tasks.shutdown().await;
+}
+
+/// How long this thread may sleep unless it is woken.
+fn pause(replication: &Replication) -> Duration {
+    // A replica that begins to lag must not pass its limit unseen.
+    let rest = REST_MILLIS.min(replication.options.master.lag_time_max);
+    let may_rest = match &replication.state().role {
+        Role::Master(master) => {
+            replication.admits() && master.may_rest_until(replication.now().plus_millis(rest))
+        }
+        Role::Replica(replica) => replica.is_streaming() && replica.holds_everything(),
+        Role::Nobody => false,
+    };
+    Duration::from_millis(if may_rest { rest } else { TICK_MILLIS })
 }
 
 /// When the master of an epoch may be dialled next.

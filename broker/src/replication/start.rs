@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, path::Path, sync::Arc, thread::JoinHandle, time::Duration};
 
-use rmq_net::BindError;
+use rmq_net::{BindError, IoThreads};
 use rmq_store::{MessageStore, RecoveryReport};
 use tokio::task::JoinSet;
 
@@ -93,6 +93,7 @@ pub(crate) fn open(
 pub(crate) fn start(
     shared: &Arc<Shared>,
     listener: Option<std::net::TcpListener>,
+    io: &IoThreads,
 ) -> Result<Running, StartError> {
     let (Some(replication), Some(listener)) = (shared.role.member(), listener) else {
         let mut running = Running::default();
@@ -101,7 +102,7 @@ pub(crate) fn start(
         }
         return Ok(running);
     };
-    let thread = run::start(shared, replication, listener);
+    let thread = run::start(shared, replication, listener, &io.handles());
     let thread = thread.map_err(|source| StartError::Io {
         action: "start the replication thread".into(),
         source,
@@ -150,6 +151,8 @@ fn hand_over(shared: &Shared) {
     let Some(replication) = shared.role.member().filter(|one| one.admits_progress()) else {
         return;
     };
+    replication.with_master(|master, _| master.stop_batching());
+    replication.grown.notify_waiters();
     shared.each_subsystem(|it| it.close());
     change_log::replicate_progress(shared);
     let end = shared.store.max_offset();

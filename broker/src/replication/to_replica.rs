@@ -3,21 +3,28 @@
 //! **Invariant:** nobody gets a byte who does not name a registered broker of this group. Ours are
 //! taken at their word, for behind a Service they call from another address than the registered one; a
 //! Java replica must call from that. There is no queue: bytes go from the log to the socket, at most a
-//! window ahead of the replica.
+//! window ahead of the replica. A link may share an I/O thread, so it leaves the disk to workers.
 
-use std::{io, net::IpAddr, sync::Arc, time::Duration};
+use std::{future::poll_fn, io, net::IpAddr, pin::pin, sync::Arc, task::Poll, time::Duration};
 
 use bytes::{Buf, BytesMut};
 use rmq_protocol::ha::{
     HaError, Hello, ReplicaFrame, TRANSFER_HEAD_BYTES, Taken, TransferHead, take_from_replica,
     write_handshake,
 };
-use rmq_replica::{LinkId, LinkRefused, ReplicaHandshake, Transfer};
+use rmq_replica::{FOLLOWERS_MAX, LinkId, LinkRefused, ReplicaHandshake, Transfer};
 use rmq_store::ReadAtError;
-use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Pacer, member::histories_differ};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment, Pacer, member::histories_differ};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, sleep_until, timeout},
+};
 
-use super::{epoch_file, port::Accepted, transport::Transport};
+use super::{
+    epoch_file,
+    port::{Accepted, Port},
+    transport::Transport,
+};
 use crate::shared::{Replication, Shared};
 
 /// How long a greeting may take.
@@ -29,12 +36,14 @@ const MEMBER_PAUSE: Duration = Duration::from_millis(50);
 const REST: Duration = Duration::from_secs(1);
 /// Longest greeting: an introduction and a handshake.
 const GREETING_BYTES_MAX: usize = 512;
-/// Until a replica hears what is acknowledged, when there is nothing else to send.
-const SOON: Duration = Duration::from_millis(6);
+/// Links and greetings at one time.
+const LINKS_MAX: usize = 2 * FOLLOWERS_MAX;
+/// Rest after the system refused to accept.
+const ACCEPT_REST: Duration = Duration::from_millis(100);
 /// Acknowledgements read at once.
 const ACKS_BYTES: usize = 4096;
-/// Bytes further behind than this are read from the disk, beside this thread.
-const COLD_BYTES: u64 = 256 << 20;
+/// Bytes further behind than this may have left the page cache.
+const COLD_BYTES: u64 = 16 << 20;
 
 /// Why a link ended.
 #[derive(Debug, thiserror::Error)]
@@ -78,11 +87,55 @@ impl Drop for Link {
         let id = self.id;
         self.replication
             .with_master(|master, now| master.unlinked(now, id));
+        self.replication.wake.notify_one();
+        // A spare replica is needed now.
+        self.replication.grown.notify_waiters();
     }
 }
 
+/// Serves the port. A link ends with the role in which it began, or with this task.
+pub(super) async fn accept(shared: Arc<Shared>, replication: Arc<Replication>, mut port: Port) {
+    let mut links = JoinSet::new();
+    loop {
+        tokio::select! {
+            accepted = port.accept() => match accepted {
+                Ok(accepted) if links.len() < LINKS_MAX => {
+                    let id = replication.new_link();
+                    let serving = serve(Arc::clone(&shared), Arc::clone(&replication), accepted, id);
+                    replication.keep_link(id, links.spawn(within_term(Arc::clone(&replication), serving)));
+                }
+                Ok(accepted) => tracing::warn!(
+                    peer = %accepted.peer,
+                    "closed a replication connection: too many are open"
+                ),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a replication connection");
+                    sleep(ACCEPT_REST).await;
+                }
+            },
+            Some(ended) = links.join_next() => {
+                if let Err(error) = ended && error.is_panic() {
+                    tracing::error!(%error, "a replication connection panicked");
+                }
+            }
+        }
+    }
+}
+
+/// Aborting a link would not stop a step that is running on another thread. That step could send bytes of a
+/// later epoch as those of its own.
+async fn within_term(replication: Arc<Replication>, link: impl Future<Output = ()>) {
+    let (term, mut link) = (replication.term(), pin!(link));
+    poll_fn(|cx| {
+        replication
+            .in_term(term, || link.as_mut().poll(cx))
+            .unwrap_or(Poll::Ready(()))
+    })
+    .await;
+}
+
 /// Serves one connection to its end.
-pub(super) async fn serve(
+async fn serve(
     shared: Arc<Shared>,
     replication: Arc<Replication>,
     Accepted { transport, peer }: Accepted,
@@ -100,6 +153,7 @@ pub(super) async fn serve(
         Ok(broker) => {
             tracing::info!(%broker, %peer, tls = link.stream.is_encrypted(), "replica connected");
             link.shared.role.capabilities().outdated.notify_one();
+            link.replication.wake.notify_one();
             link.stream().await
         }
         Err(end) => Err(end),
@@ -229,23 +283,17 @@ impl Link {
     /// Sends the log for as long as the link lasts.
     async fn stream(&mut self) -> Result<(), End> {
         let replication = Arc::clone(&self.replication);
-        let rest = Duration::from_millis(replication.options.master.heartbeat.max(2) / 2);
         self.inbox.reserve(ACKS_BYTES);
         // One timer for all turns: each new one that is the runtime's earliest costs a system call.
-        let alarm = sleep(rest);
-        tokio::pin!(alarm);
+        let (mut alarm, mut set_for) = (pin!(sleep(Duration::ZERO)), None);
         loop {
             let grown = replication.grown.notified();
             tokio::pin!(grown);
             // From here on nothing is missed.
             grown.as_mut().enable();
-            self.send_what_is_new().await?;
-            let id = self.id;
-            let owes = replication.with_master(|master, _| master.owes_news(id));
-            if owes == Some(true) {
-                alarm.as_mut().reset(Instant::now() + SOON);
-            } else if alarm.is_elapsed() {
-                alarm.as_mut().reset(Instant::now() + rest);
+            let due = self.send_what_is_new().await?;
+            if set_for.replace(due) != Some(due) || alarm.is_elapsed() {
+                alarm.as_mut().reset(replication.instant_of(due).into());
             }
             tokio::select! {
                 read = self.stream.read(&mut self.inbox) => {
@@ -282,24 +330,26 @@ impl Link {
         Ok(())
     }
 
-    async fn send_what_is_new(&mut self) -> Result<(), End> {
+    /// Returns when the next transfer is due.
+    async fn send_what_is_new(&mut self) -> Result<Moment, End> {
         loop {
             let bounds = self.shared.store.log_bounds();
             let id = self.id;
             let next = self.replication.with_master(|master, now| {
                 master.log(bounds.min, bounds.last_file, bounds.end);
-                master.next_transfer(now, id)
+                (master.next_transfer(now, id), master.transfer_due(now, id))
             });
-            let Some(transfer) = next.ok_or(End::NotMaster)?? else {
-                return Ok(());
+            let (next, due) = next.ok_or(End::NotMaster)?;
+            let Some(transfer) = next? else {
+                return Ok(due);
             };
             let resumes_at = self.pace(&transfer, bounds.end.get());
             self.send(transfer, bounds.end.get()).await?;
             if let Some(at) = resumes_at {
                 sleep_until(at).await;
             }
-            if transfer.bytes == 0 {
-                return Ok(());
+            if transfer.bytes == 0 || transfer.offset.advance(transfer.bytes.into()) == bounds.end {
+                return Ok(due);
             }
             // What the replica has said meanwhile opens the window and answers clients.
             match self.stream.try_read(&mut self.inbox) {
@@ -332,7 +382,7 @@ impl Link {
         }
         let (mut from, mut left) = (transfer.offset, transfer.bytes as usize);
         while left > 0 {
-            let length = if end.saturating_sub(from.get()) > COLD_BYTES {
+            let length = if self.backlog > 0 || end.saturating_sub(from.get()) > COLD_BYTES {
                 // To verify and copy these bytes may mean to wait for the disk.
                 let shared = Arc::clone(&self.shared);
                 let read = move || shared.store.log_part(from, left).map(|part| part.to_vec());

@@ -379,12 +379,12 @@ fn a_quiet_link_gets_a_sign_of_life_and_a_silent_one_is_closed() {
     let mut master = master(options(AckRule::Async), &[1]);
     follow(&mut master, 0, 2, 100);
     // First it hears what is acknowledged, and only once.
-    assert!(master.owes_news(LinkId(2)));
+    assert_eq!(master.transfer_due(at(0), LinkId(2)), at(10));
     let news = master.next_transfer(at(0), LinkId(2)).unwrap();
     assert_eq!(news, None, "a message may come along in a moment");
     let news = master.next_transfer(at(5), LinkId(2)).unwrap().unwrap();
     assert_eq!((news.bytes, news.confirm), (0, master.acknowledged()));
-    assert!(!master.owes_news(LinkId(2)));
+    assert_eq!(master.next_transfer(at(10), LinkId(2)), Ok(None));
     assert_eq!(master.next_transfer(at(999), LinkId(2)), Ok(None));
     let sign = master.next_transfer(at(1005), LinkId(2)).unwrap().unwrap();
     assert_eq!((sign.offset, sign.bytes), (offset(100), 0));

@@ -19,10 +19,10 @@ use std::{
     collections::BTreeMap,
     hash::{BuildHasher as _, RandomState},
     sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use rmq_replica::{AckRule, Epochs, Growth, LinkId, Master, Membership, Reason, Replica};
 use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment};
 use tokio::{sync::Notify, task::AbortHandle};
@@ -140,13 +140,15 @@ pub(crate) struct Replication {
     goodbye_heard: Notify,
     /// Counts roles.
     term: AtomicU64,
+    /// Written while a role is installed; see [`Self::in_term`].
+    acting: RwLock<()>,
     /// The master is a Java broker.
     pub(crate) follows_java: AtomicBool,
     /// Changes of the tables.
     pub(crate) metadata: ChangeLog,
     /// A task is on its way to the master.
     pub(crate) dials: AtomicBool,
-    /// The log has grown.
+    /// The links to replicas may have something to send.
     pub(crate) grown: Notify,
     /// When it did, under this master.
     pub(crate) growth: Mutex<Growth>,
@@ -219,6 +221,7 @@ impl Replication {
             alone: AtomicBool::new(false),
             serves: AtomicU8::new(SERVES_NOBODY),
             term: AtomicU64::new(0),
+            acting: RwLock::default(),
             follows_java: AtomicBool::new(false),
             metadata,
             dials: AtomicBool::new(false),
@@ -242,6 +245,10 @@ impl Replication {
         Moment::from_millis(self.started.elapsed().as_millis() as u64)
     }
 
+    pub(crate) fn instant_of(&self, moment: Moment) -> Instant {
+        self.started + Duration::from_millis(moment.millis())
+    }
+
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
@@ -249,6 +256,13 @@ impl Replication {
     /// See [`RoleState::term`].
     pub(crate) fn term(&self) -> u64 {
         self.term.load(Ordering::Acquire)
+    }
+
+    /// Runs `act` unless the role has changed since `term`. A change of role waits for it, so nothing that a
+    /// master decided reaches the log, the readers or the responses of a later role.
+    pub(crate) fn in_term<T>(&self, term: u64, act: impl FnOnce() -> T) -> Option<T> {
+        let _acting = self.acting.read_recursive();
+        (self.term() == term).then(act)
     }
 
     /// Runs `act` on the master's machine, if there is one.
@@ -304,6 +318,7 @@ impl Replication {
 
     /// Installs a role; `rule` is that of a master.
     pub(crate) fn install(&self, role: Role, rule: AckRule) {
+        let _nobody_acts = self.acting.write();
         let mut state = self.state();
         self.term.fetch_add(1, Ordering::AcqRel);
         let serves = match &role {

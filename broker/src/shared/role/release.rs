@@ -37,7 +37,8 @@ impl Replication {
         });
         match master {
             Some(()) => self.release(shared),
-            None => self.flushed.notify_one(),
+            None if self.options.replica.sync_flush => self.flushed.notify_one(),
+            None => {}
         }
     }
 
@@ -49,6 +50,7 @@ impl Replication {
 
     /// Lets go what is acknowledged.
     pub(crate) fn release(&self, shared: &Shared) {
+        let _acting = self.acting.read_recursive();
         if !self.is_master() {
             return;
         }

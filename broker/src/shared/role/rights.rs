@@ -77,9 +77,11 @@ impl Replication {
             // that nothing is taken any more.
             shared.store.take_appends(false);
             self.advance(shared);
+            self.grown.notify_waiters();
             // Sends that still waited for a replica at the election would be refused.
             self.await_acknowledged(shared.store.log_bounds().end, FENCE_DRAIN_MAX);
             self.fenced.store(true, Ordering::Release);
+            self.wake.notify_one();
         }
         self.beat.notify_one();
         Some(fenced.map(|_| shared.store.log_bounds().end))

@@ -265,6 +265,7 @@ impl Replication {
         let registered: BTreeSet<BrokerId> = members.keys().copied().collect();
         let mut state = self.state();
         state.membership.set_members(members.clone());
+        self.wake.notify_one();
         state.members = members;
         drop(state);
         self.with_master(|master, _| master.registered(registered));

@@ -74,7 +74,35 @@ async fn produce(ledger: Arc<Ledger>, addresses: Arc<Mutex<Vec<String>>>, produc
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn no_acknowledged_message_is_lost_while_masters_end_under_load() {
-    let mut group = Group::start(3, "", &[]).await;
+    end_masters_under_load("").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn no_acknowledged_message_is_lost_under_a_quorum_with_one_io_thread_or_two() {
+    for threads in [1, 2] {
+        let lines = format!(
+            "inSyncReplicas=2\nallAckInSyncStateSet=false\nserverSelectorThreads={threads}\n"
+        );
+        end_masters_under_load(&lines).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_last_messages_of_a_burst_become_readable_on_a_spare_replica_without_a_heartbeat() {
+    let lines = "inSyncReplicas=2\nallAckInSyncStateSet=false\nslaveReadEnable=true\n\
+        haSendHeartbeatInterval=60000\nhaHousekeepingInterval=600000\n";
+    let group = Group::start(3, lines, &[]).await;
+    let master = group.in_sync(2).await;
+    group.brokers[master].group("G").await;
+    group.send_all("T", 0..50).await;
+    for member in 0..3 {
+        group.has_all(member, "T", 0..50).await;
+    }
+    group.stop().await;
+}
+
+async fn end_masters_under_load(lines: &str) {
+    let mut group = Group::start(3, lines, &[]).await;
     let first = group.in_sync(2).await;
     group.brokers[first].topic("T", PRODUCERS as i32).await;
     group.brokers[first].group("G").await;

@@ -13,6 +13,10 @@ pub(super) const FORMAT_1: &str = "47a81da";
 pub(in crate::suite) const FORMAT_2: &str = "e84371d0";
 /// The commit of format version 3: the previous release.
 pub(in crate::suite) const FORMAT_3: &str = "f1d4b4a2";
+/// The commit of format version 4.
+pub(super) const FORMAT_4: &str = "c96886e1";
+/// The commit of format version 5.
+pub(super) const FORMAT_5: &str = "def7137c";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::suite) enum Profile {
@@ -30,11 +34,13 @@ pub(crate) fn quota_baseline_binary() -> anyhow::Result<PathBuf> {
     binary(FORMAT_3, Profile::Release)
 }
 
-/// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1), `E2E_FORMAT_2_BIN` or `E2E_FORMAT_3_BIN` names a ready one.
+/// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1) or `E2E_FORMAT_<N>_BIN` names a ready one.
 pub(in crate::suite) fn binary(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
     let variable = match commit {
         FORMAT_1 => "E2E_EARLIER_BIN",
         FORMAT_2 => "E2E_FORMAT_2_BIN",
+        FORMAT_4 => "E2E_FORMAT_4_BIN",
+        FORMAT_5 => "E2E_FORMAT_5_BIN",
         _ => "E2E_FORMAT_3_BIN",
     };
     if let Some(path) = std::env::var_os(variable).map(PathBuf::from) {

@@ -108,6 +108,8 @@ pub(super) fn run_upgrade(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
         (earlier::FORMAT_1, "format 1"),
         (earlier::FORMAT_2, "format 2"),
         (earlier::FORMAT_3, "format 3"),
+        (earlier::FORMAT_4, "format 4"),
+        (earlier::FORMAT_5, "format 5"),
     ] {
         let mut names = upgrade::CASES.iter().map(|(name, _)| *name);
         if names.any(|name| name.starts_with(prefix) && chosen.has(name)) {

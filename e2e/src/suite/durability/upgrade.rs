@@ -4,7 +4,7 @@
 
 use super::Play;
 use super::controllers::{fail_over, wipe_all};
-use super::earlier::{self, FORMAT_1, FORMAT_2, FORMAT_3, Profile};
+use super::earlier::{self, FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, Profile};
 use super::rig::{LIMIT, Rig, Shape};
 use crate::cluster::program;
 use crate::poll::{until, until_done};
@@ -59,6 +59,14 @@ pub(in crate::suite) const CASES: &[(&str, Play)] = &[
     (
         "format 3: a replicated group's light queues, pending messages and compacted history open whole",
         || play_steps(&format!("AddReplica {WITH_A_PAST}")),
+    ),
+    (
+        "format 4: an earlier cluster rolls to this code under load, controllers first",
+        || roll(FORMAT_4, Shape::THREE, [Role::Controllers, Role::Brokers]),
+    ),
+    (
+        "format 5: an earlier cluster rolls to this code under load, brokers first",
+        || roll(FORMAT_5, Shape::THREE, [Role::Brokers, Role::Controllers]),
     ),
 ];
 

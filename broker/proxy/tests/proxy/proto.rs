@@ -19,6 +19,7 @@ fn generate(out: &Path) -> Vec<(&'static str, Vec<u8>)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("proto");
     let set = protox::compile(["rocketmq.proto"], [&folder]).unwrap();
     tonic_prost_build::configure()
+        .build_client(false)
         .bytes(".")
         .codec_path("crate::proto::Codec")
         .out_dir(out)

@@ -2,6 +2,7 @@
 //! of the gateway.
 #![expect(clippy::unnecessary_wraps, reason = "the wire's fields are options")]
 
+mod client;
 pub(crate) mod lite;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,13 +23,14 @@ use rmq_protocol::header::{
 use rmq_protocol::message::Record;
 use rmq_protocol::order::{QueueList, STAMP};
 use rmq_protocol::remoting::{Command, request_code as req, response_code as resp};
-use rmq_proxy::proto::v2::messaging_service_client::MessagingServiceClient;
 use rmq_proxy::proto::v2::{self, Code};
 use rmq_proxy::{Answer, Clocks, Options, Peer, Proxy, RemotingPort, Upstream};
 use rmq_types::{Clock, Moment, Timestamp};
 use tokio::sync::watch;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
+
+pub(crate) use client::Client;
 
 /// The clock of a test: it stands until it is moved.
 #[derive(Debug, Default)]
@@ -537,8 +539,6 @@ pub(crate) fn record(offset: i64, properties: &str, body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-pub(crate) type Client = MessagingServiceClient<Channel>;
-
 /// A gateway in front of a fake cluster.
 pub(crate) struct Stage {
     pub proxy: Proxy,
@@ -588,7 +588,7 @@ pub(crate) async fn connect(addr: SocketAddr) -> Client {
         .connect()
         .await
         .unwrap();
-    MessagingServiceClient::new(channel).max_decoding_message_size(64 * 1024 * 1024)
+    Client::new(channel)
 }
 
 /// A request of client `c`.

@@ -11,6 +11,7 @@ mod compacted;
 mod files;
 #[cfg(feature = "operator")]
 mod operator;
+mod report;
 mod search;
 mod target;
 #[cfg(test)]
@@ -37,6 +38,7 @@ pub const TARGETS: &[Target] = &[
     Target::new("checksummed-files", files::checksummed, Made(files::checksummed_seeds)),
     Target::new("config-files", files::config, Texts(files::CONFIG)),
     Target::new("field-filters", search::fields, Texts(search::FIELDS)),
+    Target::new("report-redaction", report::redaction, Texts(report::SEEDS)),
     Target::new("times", typed::times, Texts(typed::TIMES)),
     Target::new("durations", typed::durations, Texts(typed::DURATIONS)),
     Target::new("sizes", typed::sizes, Texts(typed::SIZES)),

@@ -41,7 +41,12 @@ impl Client {
     ) -> Result<Response<Streaming<v2::TelemetryCommand>>, Status> {
         let path = format!("/{SERVICE}/Telemetry").parse().unwrap();
         let grpc = self.ready().await?;
-        grpc.streaming(request.into_streaming_request(), path, ProstCodec::default()).await
+        grpc.streaming(
+            request.into_streaming_request(),
+            path,
+            ProstCodec::default(),
+        )
+        .await
     }
 
     calls! {

@@ -165,7 +165,7 @@ impl Report {
             redact::object(object, false, &mut Vec::new());
         }
         let text = serde_json::to_string_pretty(&objects)?;
-        Ok(redact::without(&text, &self.hidden))
+        Ok(redact::without(&text, &self.hidden, Vec::new()))
     }
 
     /// The logs and metrics of our own container, if this is a pod. Other programs may log secrets.

@@ -29,6 +29,8 @@ pub(super) fn object(value: &mut Value, is_free: bool, hidden: &mut Vec<String>)
         _ if is_free => {
             let long = value.as_str().filter(|it| it.len() >= QUOTED_BYTES_MIN);
             hidden.extend(long.map(str::to_owned));
+            // A quotation in another field has been through `text` by the time it is looked for.
+            hidden.extend(long.map(|it| text(it, &[])));
             *value = HIDDEN.into();
         }
         Value::String(it) => *it = text(it, &[]),
@@ -48,8 +50,8 @@ fn is_harmless(key: &str, value: &Value) -> bool {
 
 /// Hides quotations of `hidden`, URLs with a login or a query, and the rest of a line that assigns a secret.
 pub(super) fn text(text: &str, hidden: &[String]) -> String {
-    let mut clean = String::new();
-    for line in without(text, hidden).split_inclusive('\n') {
+    let (mut spans, mut start) = (Vec::new(), 0);
+    for line in text.split_inclusive('\n') {
         let lower = line.to_ascii_lowercase();
         let ends = |word: &'static str| lower.match_indices(word).map(|(at, it)| at + it.len());
         let rest = |at: usize| line[at..].trim_start_matches(['"', '\\', ' ']);
@@ -57,19 +59,32 @@ pub(super) fn text(text: &str, hidden: &[String]) -> String {
         let assignments = words.filter(|at| rest(*at).starts_with(['=', ':']));
         let is_signed = |url: &str| url.contains(['@', '?']);
         let urls = ends("://").filter(|at| line[*at..].split(' ').next().is_some_and(is_signed));
-        match assignments.chain(urls).min() {
-            Some(at) => clean.extend([&line[..at], HIDDEN, &line[line.trim_end().len()..]]),
-            None => clean.push_str(line),
-        }
+        let first = assignments.chain(urls).min();
+        spans.extend(first.map(|at| (start + at, start + line.trim_end().len())));
+        start += line.len();
     }
-    clean
+    without(text, hidden, spans)
 }
 
-/// Hides quotations of `hidden`, as they are and as JSON escapes them.
-pub(super) fn without(text: &str, hidden: &[String]) -> String {
-    hidden.iter().fold(text.to_owned(), |text, value| {
+/// Hides `spans`, and quotations of `hidden` as they are and as JSON escapes them. All are found before any is
+/// replaced, because they can overlap.
+pub(super) fn without(text: &str, hidden: &[String], mut spans: Vec<(usize, usize)>) -> String {
+    for value in hidden {
         let escaped = Value::from(value.as_str()).to_string();
-        text.replace(&escaped[1..escaped.len() - 1], HIDDEN)
-            .replace(value, HIDDEN)
-    })
+        for form in [&escaped[1..escaped.len() - 1], value] {
+            spans.extend(
+                text.match_indices(form)
+                    .map(|(at, _)| (at, at + form.len())),
+            );
+        }
+    }
+    spans.sort_unstable();
+    let (mut clean, mut done) = (String::new(), 0);
+    for (start, end) in spans {
+        if start >= done {
+            clean.extend([&text[done..start], HIDDEN]);
+        }
+        done = done.max(end);
+    }
+    clean + &text[done..]
 }

@@ -8,7 +8,7 @@
 //!
 //! Here, `runtime/` has the watches, queues and leader election, `observe/` collects a cluster's facts, `cluster/`
 //! carries out its plan, and `operation/` runs Operations. Kinds that live on brokers implement `BrokerResource` in
-//! `resources/`. Each reconcile is a task. Periodic ones start one by one, and those of changed objects overtake them
+//! `resources/`. Each object has a task. Periodic reconciles start one by one, and those of changed objects overtake them
 //! (`runtime/turns.rs`). A quota or a retention is removed from the brokers only if the status records that the spec
 //! had it (`managedSettings`). A shorter retention waits for an annotation: `resources/retention.rs` asks each master
 //! for a preview, and `cluster/default_retention.rs` compares with the groups' files.

@@ -28,7 +28,7 @@ pub trait Declared: kube::Resource<DynamicType = ()> + Clone {
     /// `spec.cluster` and `spec.clusterNamespace`.
     fn cluster_ref(&self) -> (&str, Option<&str>);
 
-    /// The name on the brokers.
+    /// The name on the brokers. A policy is stored under that of its user.
     fn stored_name(&self) -> &str;
 
     /// The object as it is applied under `grant`, and what it takes of the ceilings. The error names the remedy.
@@ -72,7 +72,7 @@ declared!(User, User::username, user);
 declared!(AclPolicy, policy_name, policy);
 
 fn policy_name(it: &AclPolicy) -> &str {
-    it.metadata.name.as_deref().unwrap_or_default()
+    &it.spec.user
 }
 
 /// Returns the formatted refusal unless the condition holds.

@@ -39,11 +39,10 @@ use crate::plan::{self, Desired, Plan, Step, Wait, WaitKind};
 use crate::run::observe;
 use crate::run::observe::backlog;
 use crate::run::runtime::context::{Context, ReconcileError, key};
-use crate::run::runtime::control::Reconcile;
+use crate::run::runtime::control::{Again, Reconcile};
 use crate::run::security;
 use execute::{Hands, StepError};
 use kube::Resource as _;
-use kube::runtime::controller::Action;
 use objects::Parts;
 use rmq_operator_api::{
     DefaultUserQuotaStatus, EventReason, Field, ListenerSpec, Problem, Reason, RocketMQCluster,
@@ -76,7 +75,7 @@ pub(super) struct Pass<'a> {
 }
 
 impl Reconcile for RocketMQCluster {
-    async fn reconcile(&self, context: &Context) -> Result<Action, ReconcileError> {
+    async fn reconcile(&self, context: &Context) -> Result<Again, ReconcileError> {
         let (named, missing) = Box::pin(catalog::resolve(self, context)).await?;
         let named = restore::recorded(config_files::merged(&named), context);
         let (cluster, controllers) = with_controllers(&named, context);
@@ -94,7 +93,7 @@ impl Reconcile for RocketMQCluster {
         desired.faulty = !problems.is_empty();
         if desired.deletion_blocked && finalize::release_with_namespace(context, self).await? {
             context.forget(self);
-            return Ok(Action::await_change());
+            return Ok(None);
         }
         let Some(security) = Box::pin(security::reconcile(parts, &desired)).await? else {
             return Ok(context.succeeded(self, Some(BUSY)));
@@ -119,7 +118,7 @@ impl Reconcile for RocketMQCluster {
         let (failures, opened) = Box::pin(carry_out(&hands, &plan)).await;
         if ends(&plan, &failures) {
             context.forget(self);
-            return Ok(Action::await_change());
+            return Ok(None);
         }
         let refused = !failures.is_empty();
         plan.waits.splice(0..0, failures.iter().filter_map(told_of));
@@ -149,7 +148,7 @@ impl Reconcile for RocketMQCluster {
             return Err(error);
         }
         if refused {
-            return Ok(context.refused(self));
+            return Ok(Some(context.refused(self)));
         }
         let quiet_millis = desired.scale_in.quiet_millis;
         Ok(context.succeeded(self, Some(again(&plan, &observed, now, quiet_millis))))

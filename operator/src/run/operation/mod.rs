@@ -21,13 +21,12 @@ use crate::build::{Kind, Names};
 use crate::run::observe::{is_of, is_over};
 use crate::run::resources::broker_object;
 use crate::run::runtime::context::{Context, ReconcileError};
-use crate::run::runtime::control::Reconcile;
+use crate::run::runtime::control::{Again, Reconcile};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::PropagationPolicy;
-use kube::runtime::controller::Action;
 use rmq_operator_api::keys::{ANNOTATION_REPLACE, ANNOTATION_RESTART};
 use rmq_operator_api::{
     ConditionReason, Operation, OperationPhase, OperationStatus, OperationType, RocketMQCluster,
@@ -65,7 +64,7 @@ enum Standing {
 }
 
 impl Reconcile for Operation {
-    async fn reconcile(&self, context: &Context) -> Result<Action, ReconcileError> {
+    async fn reconcile(&self, context: &Context) -> Result<Again, ReconcileError> {
         let status = self.status.clone().unwrap_or_default();
         let now = Timestamp::now();
         if let Some(finished) = &status.finished_at {
@@ -113,7 +112,7 @@ async fn expire(
     context: &Context,
     now: Timestamp,
     finished: Timestamp,
-) -> Result<Action, ReconcileError> {
+) -> Result<Again, ReconcileError> {
     let ttl = operation.spec.ttl_after_finished.get();
     let left = ttl.saturating_sub(passed(now, finished));
     if !left.is_zero() {

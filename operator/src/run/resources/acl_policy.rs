@@ -3,9 +3,9 @@
 //! **Invariant:** brokers hold one ACL per user, so applying or deleting any part writes the sum of all parts.
 
 use super::broker_object::{Outcome, on_every_master};
-use super::lifecycle::{BrokerResource, Condition, NotApplied, Report, Target, in_force};
+use super::lifecycle::{BrokerResource, Condition, NotApplied, Report, Target, objects, rank};
 use super::user::unless_unsupported;
-use super::{lifecycle::objects_in, lifecycle::rank, teams};
+use super::teams;
 use crate::build::Kind;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::{Context, ReconcileError};
@@ -105,16 +105,17 @@ pub(super) fn acl_of(username: &str, parts: Parts<'_>) -> Result<Vec<PolicyInfo>
     users.truncate(1);
     users.retain(|it| it.metadata.deletion_timestamp.is_none());
     users.retain(|it| !it.is_guest() || teams::is_granted(it, parts.cluster));
-    let mut policies = in_force(parts, |policy: &AclPolicy| policy.spec.user == username);
-    let of_teams = teams::guests(parts, |it: &AclPolicy| it.spec.user == username);
-    policies.extend(of_teams.into_iter().filter(|it| fits(it, parts)));
+    let policies = objects(parts, Some(username), |it: &AclPolicy| {
+        it.metadata.deletion_timestamp.is_none()
+            && (!it.is_guest() || (teams::is_granted(it, parts.cluster) && fits(it, parts)))
+    });
     acl(username, &users, &policies).map_err(|why| (ConditionReason::InvalidSpec, why))
 }
 
 /// Whether a policy and the older ones of its namespace for the same user keep to [`TEAM_ENTRIES_MAX`].
 fn fits(policy: &AclPolicy, parts: Parts<'_>) -> bool {
-    let counts = |it: &AclPolicy| it.spec.user == policy.spec.user && rank(it) <= rank(policy);
-    let all = objects_in(parts, policy.origin(), counts);
+    let counts = |it: &AclPolicy| it.origin() == policy.origin() && rank(it) <= rank(policy);
+    let all = objects(parts, Some(policy.stored_name()), counts);
     let all = all.iter().flat_map(|it| &it.spec.permissions);
     let entries: usize = all.map(|it| it.topics.len() + it.groups.len()).sum();
     entries <= TEAM_ENTRIES_MAX

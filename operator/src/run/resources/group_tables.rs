@@ -21,11 +21,13 @@ const GROUPS_MAX: usize = 50_000;
 #[derive(Debug)]
 pub(crate) struct GroupTables<K = String, V = SubscriptionGroupConfig>(
     Mutex<HashMap<String, Table<K, V>>>,
+    /// Held by whoever is asking that broker.
+    Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 );
 
 impl<K, V> Default for GroupTables<K, V> {
     fn default() -> Self {
-        Self(Mutex::default())
+        Self(Mutex::default(), Mutex::default())
     }
 }
 
@@ -42,6 +44,13 @@ impl<K: Ord + Clone, V: Clone> GroupTables<K, V> {
         address: &str,
         ask: impl Future<Output = Result<BTreeMap<K, V>, AskError>>,
     ) -> Result<Arc<BTreeMap<K, V>>, AskError> {
+        self.1.lock().retain(|_, it| Arc::strong_count(it) > 1);
+        let asking = Arc::clone(self.1.lock().entry(address.to_owned()).or_default());
+        let first = asking.try_lock();
+        if first.is_err() {
+            // If the first gets no answer, the others ask side by side, so that their timeouts do not add up.
+            drop(asking.lock().await);
+        }
         match self.kept(address) {
             Some(groups) => Ok(groups),
             None => self.anew(address, ask).await,
@@ -143,6 +152,19 @@ mod tests {
         tables.forget();
         let asked = tables.recent("a:1", async { Ok(groups(3)) });
         assert_eq!(asked.await.unwrap().len(), 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn those_who_look_while_a_broker_is_being_asked_share_its_answer() {
+        let (tables, asked) = (<GroupTables>::default(), Cell::new(0));
+        let ask = || async {
+            asked.set(asked.get() + 1);
+            tokio::task::yield_now().await;
+            Ok(groups(1))
+        };
+        let looks = ["a:1", "b:1", "a:1", "a:1", "b:1"].map(|at| tables.recent(at, ask()));
+        futures::future::try_join_all(looks).await.unwrap();
+        assert_eq!(asked.get(), 2);
     }
 
     #[tokio::test(start_paused = true)]

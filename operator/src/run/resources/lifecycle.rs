@@ -8,13 +8,12 @@ use super::teams;
 use crate::build::Kind;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::{Context, ReconcileError};
-use crate::run::runtime::control::Reconcile;
+use crate::run::runtime::control::{Again, Reconcile};
 use crate::run::runtime::scope::{Guarded, Stores, Watched};
 use crate::run::runtime::store::Store;
 use crate::teams::Declared;
 pub(super) use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::ResourceExt as _;
-use kube::runtime::controller::Action;
 use rmq_admin::AdminClient;
 use rmq_operator_api::keys::FINALIZER_BROKER_OBJECT;
 use rmq_operator_api::{ConditionReason, RocketMQCluster, TeamGrant};
@@ -112,12 +111,13 @@ pub(crate) trait BrokerResource: Watched + Declared {
 }
 
 /// What the store of such a kind must be indexed by: users put no cluster label on their objects.
-pub(crate) fn by_spec<K: BrokerResource>(object: &Guarded<K>) -> Option<&str> {
-    Some(object.0.as_ref().ok()?.cluster_ref().0)
+pub(crate) fn by_spec<K: BrokerResource>(object: &Guarded<K>) -> Option<[&str; 3]> {
+    let it = object.0.as_ref().ok()?;
+    Some([it.home(), it.cluster_ref().0, it.stored_name()])
 }
 
 impl<K: BrokerResource> Reconcile for K {
-    async fn reconcile(&self, context: &Context) -> Result<Action, ReconcileError> {
+    async fn reconcile(&self, context: &Context) -> Result<Again, ReconcileError> {
         let (home, origin, clusters) = (self.home(), self.origin(), &context.stores.clusters);
         if context.namespace.as_ref().is_some_and(|it| it != home) {
             // Another scope or another operator may serve it, so no status is overwritten.
@@ -132,8 +132,8 @@ impl<K: BrokerResource> Reconcile for K {
         let parts = cluster.map(|cluster| Parts { context, cluster });
         let is_policy = K::KIND == Kind::AclPolicy;
         let covers = |it: &TeamGrant| is_policy || self.stored_name().starts_with(&it.prefix);
-        let owns = cluster.is_some_and(|it| teams::grant(it, origin).is_ok_and(covers));
-        let deletes = self.deletes() && (owns || !self.is_guest());
+        let owns = || cluster.is_some_and(|it| teams::grant(it, origin).is_ok_and(covers));
+        let deletes = self.deletes() && (!self.is_guest() || owns());
         // A team's object that was never admitted has nothing to delete.
         let is_held = self.finalizers().contains(&FINALIZER_BROKER_OBJECT.into());
         let was_admitted = is_held || !self.is_guest();
@@ -142,7 +142,7 @@ impl<K: BrokerResource> Reconcile for K {
             let admitted = Box::pin(admit(self, parts)).await;
             hold(deletes && (was_admitted || admitted.is_ok())).await?;
             if let (Err((ConditionReason::NotGranted, _)), Some(parts)) = (&admitted, parts)
-                && (owns && is_held)
+                && (is_held && owns())
             {
                 Box::pin(self.when_refused(parts)).await;
             }
@@ -172,8 +172,8 @@ async fn admit<'a, K: BrokerResource>(
         return Err((ConditionReason::ClusterNotFound, text));
     };
     let others = namesakes(object, parts);
-    let may_know = !object.is_guest() || teams::is_granted(object, parts.cluster);
-    if let Some(other) = (others.first()).filter(|it| may_know && rank(*it) < rank(object)) {
+    let may_know = || !object.is_guest() || teams::is_granted(object, parts.cluster);
+    if let Some(other) = (others.first()).filter(|it| may_know() && rank(*it) < rank(object)) {
         let (kind, noun, origin, other) = (K::KIND, K::NOUN, other.origin(), other.name_any());
         let text = format!("the {kind} {other} in {origin} already manages the same {noun}");
         return Err((ConditionReason::NameConflict, text));
@@ -216,7 +216,7 @@ async fn report<K: BrokerResource>(
     object: &K,
     context: &Context,
     applied: Result<(Outcome, K::Details), NotApplied>,
-) -> Result<Action, ReconcileError> {
+) -> Result<Again, ReconcileError> {
     let (verdict, outcome, details) = match applied {
         Ok((outcome, details)) => (outcome.verdict(), outcome, Some(details)),
         Err((reason, text)) => ((false, reason, text), Outcome::default(), None),
@@ -241,40 +241,31 @@ pub(crate) fn in_force<K: BrokerResource>(
     parts: Parts<'_>,
     selected: impl Fn(&K) -> bool,
 ) -> Vec<K> {
-    let all =
-        K::store(&parts.context.stores).of_cluster(parts.namespace(), &parts.cluster.name_any());
-    let mut oldest_first: Vec<&K> = all
-        .iter()
-        .filter_map(|object| object.0.as_ref().ok())
-        .filter(|object| !object.is_guest())
-        .collect();
-    oldest_first.sort_by_key(|object| (&object.meta().creation_timestamp, &object.meta().uid));
+    let mut all = objects(parts, None, |it: &K| !it.is_guest());
     let mut names = HashSet::new();
-    let owners = oldest_first
-        .into_iter()
-        .filter(|object| names.insert(object.stored_name()));
-    owners
-        .filter(|object| object.meta().deletion_timestamp.is_none() && selected(object))
-        .cloned()
-        .collect()
+    all.retain(|it| K::KIND == Kind::AclPolicy || names.insert(it.stored_name().to_owned()));
+    all.retain(|it| it.meta().deletion_timestamp.is_none() && selected(it));
+    all
 }
 
-/// The `selected` objects in one namespace that name the cluster.
-pub(super) fn objects_in<K: BrokerResource>(
+/// The `selected` objects in any namespace that name the cluster, and `name` on its brokers, by [`rank`].
+pub(super) fn objects<K: BrokerResource>(
     parts: Parts<'_>,
-    namespace: &str,
+    name: Option<&str>,
     selected: impl Fn(&K) -> bool,
 ) -> Vec<K> {
-    let all = K::store(&parts.context.stores).of_cluster(namespace, &parts.cluster.name_any());
+    let mut key = vec![parts.namespace(), parts.build().names().cluster()];
+    key.extend(name);
+    let all = K::store(&parts.context.stores).under(&key);
     let all = all.iter().filter_map(|it| it.0.as_ref().ok());
-    all.filter(|it| it.home() == parts.namespace() && selected(it))
-        .cloned()
-        .collect()
+    let mut all: Vec<K> = all.filter(|it| selected(it)).cloned().collect();
+    all.sort_by_cached_key(rank);
+    all
 }
 
 /// The other objects that have the same name on the same cluster. Policies add up, so they have none.
 fn namesakes<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Vec<K> {
-    let mut all = teams::named::<K>(parts, object.stored_name());
-    all.retain(|other| K::KIND != Kind::AclPolicy && other.uid() != object.uid());
-    all
+    objects(parts, Some(object.stored_name()), |it: &K| {
+        K::KIND != Kind::AclPolicy && it.uid() != object.uid() && teams::may_name(it, parts.cluster)
+    })
 }

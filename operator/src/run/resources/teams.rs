@@ -4,7 +4,7 @@
 //! when its users are disabled on every group, so a withdrawal depends on no object of the team.
 
 use super::broker_object::{Outcome, on_every_master};
-use super::lifecycle::{BrokerResource, NotApplied, in_force, objects_in, rank};
+use super::lifecycle::{BrokerResource, NotApplied, in_force, objects, rank};
 use super::{acl_policy::ensure_access_control, user::unless_unsupported};
 use crate::run::{cluster::objects::Parts, runtime::context::key};
 use crate::teams::{Declared, Ledger, grant_of, ledger, warning};
@@ -104,29 +104,23 @@ pub(super) async fn admit<K: Declared>(object: &K, parts: Parts<'_>) -> Result<K
 
 /// The teams' `selected` objects that are granted, manage their names and are not being deleted, the oldest first.
 pub(crate) fn guests<K: BrokerResource>(parts: Parts<'_>, selected: impl Fn(&K) -> bool) -> Vec<K> {
-    let (cluster, store) = (parts.cluster, K::store(&parts.context.stores));
-    let name = cluster.metadata.name.as_deref().unwrap_or_default();
-    let all = (!cluster.spec.teams.is_empty()).then(|| store.state());
-    let all = all.iter().flatten().filter_map(|it| it.0.as_ref().ok());
-    let all = all.filter(|it| selected(it) && it.cluster_ref() == (name, Some(parts.namespace())));
-    let mut all: Vec<K> = all.cloned().collect();
-    all.retain(|it| it.meta().deletion_timestamp.is_none() && is_granted(it, cluster));
-    let first = |it: &K| named::<K>(parts, it.stored_name()).first().map(rank);
-    all.retain(|it| K::kind(&()) == "AclPolicy" || first(it) == Some(rank(it)));
-    all.sort_by_cached_key(rank);
+    let mut all = objects(parts, None, |it: &K| it.is_guest() && selected(it));
+    all.retain(|it| it.meta().deletion_timestamp.is_none() && is_granted(it, parts.cluster));
+    all.retain(|it| named::<K>(parts, it.stored_name()).first().map(rank) == Some(rank(it)));
     all
 }
 
 /// The objects with this name in the namespaces of the cluster and of the name's team. The first manages it.
 pub(super) fn named<K: BrokerResource>(parts: Parts<'_>, name: &str) -> Vec<K> {
-    let within = |namespace: &str| objects_in(parts, namespace, |it: &K| it.stored_name() == name);
-    let teams = parts.cluster.status.iter().flat_map(|it| &it.teams);
-    let mut all = within(parts.namespace());
-    for team in teams.filter(|it| name.starts_with(&it.prefix)) {
-        all.extend(team.namespaces.iter().flat_map(|it| within(it)));
-    }
-    all.sort_by_cached_key(rank);
-    all
+    objects(parts, Some(name), |it: &K| may_name(it, parts.cluster))
+}
+
+/// Whether an object lies in the namespace of the cluster, or in one of its name's team.
+pub(super) fn may_name(object: &impl Declared, cluster: &RocketMQCluster) -> bool {
+    let (name, origin) = (object.stored_name(), object.origin());
+    let teams = cluster.status.iter().flat_map(|it| &it.teams);
+    let mut teams = teams.filter(|it| name.starts_with(&it.prefix));
+    !object.is_guest() || teams.any(|it| it.namespaces.iter().any(|it| it == origin))
 }
 
 /// Brings `status.teams` up to date: accepts new grants, and disables the users of withdrawn ones.

@@ -5,6 +5,7 @@
 
 use super::admin::AdminPool;
 use super::backoff;
+use super::control::Again;
 use super::events::Events;
 use super::figures::Figures;
 use super::metrics::Metrics;
@@ -19,7 +20,6 @@ use crate::run::resources::quota::QuotaTables;
 use crate::run::resources::teams::Books;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Client;
-use kube::runtime::controller::Action;
 use kube::{Api, Resource, ResourceExt};
 use parking_lot::Mutex;
 use rmq_operator_api::EventReason;
@@ -197,7 +197,7 @@ impl Context {
         &self,
         object: &K,
         error: &ReconcileError,
-    ) -> Action {
+    ) -> Duration {
         let kind = K::kind(&());
         let name = key(object);
         self.metrics.failed(&kind, error.label());
@@ -208,7 +208,7 @@ impl Context {
             Class::Permanent => backoff::spread(backoff::LAST, attempt, &name),
         };
         tracing::warn!(%kind, name, attempt, wait = wait.as_secs_f32(), %error, "reconcile failed");
-        Action::requeue(wait)
+        wait
     }
 
     fn count(&self, name: &str) -> u32 {
@@ -219,24 +219,22 @@ impl Context {
     }
 
     /// When an object is looked at again of which a broker or NameServer did not take a step.
-    pub(crate) fn refused<K: Resource<DynamicType = ()>>(&self, object: &K) -> Action {
+    pub(crate) fn refused<K: Resource<DynamicType = ()>>(&self, object: &K) -> Duration {
         let name = key(object);
         self.metrics.failed(&K::kind(&()), "step");
         let attempt = self.count(&name);
-        Action::requeue(backoff::wait(attempt, &name).min(ASKED_AGAIN))
+        backoff::wait(attempt, &name).min(ASKED_AGAIN)
     }
 
     /// Forgets the failures of an object; looks at it again after `again`.
     pub(crate) fn succeeded<K: Resource<DynamicType = ()>>(
         &self,
         object: &K,
-        again: Option<Duration>,
-    ) -> Action {
+        again: Again,
+    ) -> Again {
         let name = key(object);
         self.failures.lock().remove(&name);
-        again.map_or_else(Action::await_change, |again| {
-            Action::requeue(backoff::spread(again, 0, &name))
-        })
+        again.map(|again| backoff::spread(again, 0, &name))
     }
 
     /// Forgets everything about a cluster that is gone.

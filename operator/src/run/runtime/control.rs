@@ -6,17 +6,16 @@
 use super::context::{Context, ReconcileError};
 use super::scope::{Guarded, Queue, Watched};
 use super::turns::Turns;
-use futures::{Stream, StreamExt as _};
-use kube::runtime::applier;
-use kube::runtime::controller::{Action, Config, ReconcileRequest};
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Resource, ResourceExt};
 use rmq_operator_api::EventReason;
-use std::convert::Infallible;
-use std::sync::Arc;
-use tokio::task::JoinSet;
+use std::{collections::HashMap, sync::Arc, time::Duration};
+use tokio::{sync::watch, task::JoinSet};
 use tokio::time::Instant;
 use tracing::Instrument as _;
+
+/// How long an object that does not change waits for its next reconcile. With none, it waits for a change.
+pub(crate) type Again = Option<Duration>;
 
 /// What is done with an object of a kind.
 pub(crate) trait Reconcile: Watched {
@@ -24,86 +23,75 @@ pub(crate) trait Reconcile: Watched {
     fn reconcile(
         &self,
         context: &Context,
-    ) -> impl Future<Output = Result<Action, ReconcileError>> + Send;
+    ) -> impl Future<Output = Result<Again, ReconcileError>> + Send;
 }
 
 /// Runs the loop of a kind until `stop`; what is being looked at then comes to its end.
+///
+/// Each object that waits has a task. kube's own loop polls all of them at every step, which takes quadratic time.
+/// The tasks end when this future is dropped, as it is when the Lease is lost.
 pub(crate) async fn run<K: Reconcile>(
     store: Store<Guarded<K>>,
-    queue: Queue<K>,
+    mut queue: Queue<K>,
     context: Arc<Context>,
     stop: impl Future<Output = ()> + Send,
 ) {
     let turns = Arc::new(Turns::new(context.options.concurrency));
-    let stop = async {
-        stop.await;
-        turns.close();
+    let follow = |name: ObjectRef<Guarded<K>>, mut change: watch::Receiver<()>| {
+        let (turns, store, context) = (Arc::clone(&turns), store.clone(), Arc::clone(&context));
+        let span = tracing::info_span!("reconciling object", "object.ref" = %name);
+        let task = async move {
+            let mut again = Some(Duration::ZERO);
+            while let Some(wait) = again {
+                // As it is after the wait.
+                let reconcile = async { Box::pin(look::<K>(store.get(&name)?, &context)).await };
+                again = turns.run(&mut change, wait, reconcile).await.flatten();
+            }
+            (name, change)
+        };
+        task.instrument(span)
     };
-    let queue = requests(queue, store.clone(), Arc::clone(&turns));
-    let queue = Box::pin(queue).take_until(Box::pin(stop));
-    let objects = store.clone();
-    let begin = |object: Arc<Guarded<K>>, context| {
-        let (turns, objects) = (Arc::clone(&turns), objects.clone());
-        let name = ObjectRef::from_obj(&*object);
-        Box::pin(async move {
-            // As it is after the wait.
-            let reconcile = async { in_own_task::<K>(objects.get(&name)?, context).await };
-            let result = turns.run(&name, reconcile).await.flatten();
-            result.unwrap_or_else(|| Ok(Action::await_change()))
-        })
-    };
-    let done = applier(begin, failed::<K>, context, store, queue, Config::default());
-    let mut done = std::pin::pin!(done);
-    while let Some(result) = done.next().await {
-        if let Err(error) = result {
-            // Failures of a look are told by `failed`; what is left are objects that are gone.
-            tracing::debug!(kind = %K::kind(&()), %error, "controller loop error");
+    let mut changes = HashMap::<ObjectRef<Guarded<K>>, watch::Sender<()>>::new();
+    let mut tasks = JoinSet::<(ObjectRef<Guarded<K>>, watch::Receiver<()>)>::new();
+    let mut stop = std::pin::pin!(stop);
+    loop {
+        tokio::select! {
+            biased;
+            () = &mut stop => break,
+            Some(ended) = tasks.join_next() => match ended {
+                // The change came too late for the task that has ended.
+                Ok((name, change)) if change.has_changed().unwrap_or(false) => {
+                    tasks.spawn(follow(name, change));
+                }
+                Ok((name, _)) => drop(changes.remove(&name)),
+                Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                Err(_) => break,
+            },
+            name = queue.recv() => {
+                let Some(name) = name else { break };
+                if let Some(signal) = changes.get(&name) {
+                    signal.send_replace(());
+                } else {
+                    let (signal, mut change) = watch::channel(());
+                    change.mark_changed();
+                    changes.insert(name.clone(), signal);
+                    tasks.spawn(follow(name, change));
+                }
+            }
         }
     }
+    turns.close();
+    // This wakes the tasks that wait.
+    drop(changes);
+    while tasks.join_next().await.is_some() {}
 }
 
-/// The reconciles that the watches ask for, each reported to `turns` as a change.
-fn requests<K: Reconcile>(
-    queue: Queue<K>,
-    objects: Store<Guarded<K>>,
-    turns: Arc<Turns<ObjectRef<Guarded<K>>>>,
-) -> impl Stream<Item = Result<ReconcileRequest<Guarded<K>>, Infallible>> + Send {
-    let names = futures::stream::unfold(queue, |mut queue| async move {
-        Some((queue.recv().await?, queue))
-    });
-    names.map(move |name| {
-        if objects.get(&name).is_some() {
-            turns.changed(&name);
-        } else {
-            turns.forget(&name);
-        }
-        Ok(ReconcileRequest::from(name))
-    })
-}
-
-/// Keeps the loop free to start other reconciles while this one computes. The task ends when this future is dropped,
-/// as it is when the Lease is lost.
-async fn in_own_task<K: Reconcile>(
-    object: Arc<Guarded<K>>,
-    context: Arc<Context>,
-) -> Option<Result<Action, ReconcileError>> {
-    let mut task = JoinSet::new();
-    task.spawn(look::<K>(object, context).in_current_span());
-    match task.join_next().await? {
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        result => result.ok(),
-    }
-}
-
-async fn look<K: Reconcile>(
-    object: Arc<Guarded<K>>,
-    context: Arc<Context>,
-) -> Result<Action, ReconcileError> {
+async fn look<K: Reconcile>(object: Arc<Guarded<K>>, context: &Context) -> Again {
     let kind = K::kind(&());
     let begun = Instant::now();
     context.metrics.running(&kind, 1);
     let result = match &object.0 {
-        Ok(object) => Box::pin(object.reconcile(&context)).await,
+        Ok(object) => Box::pin(object.reconcile(context)).await,
         Err(invalid) => {
             let about = object.object_ref(&());
             let name = object.name_any();
@@ -113,22 +101,10 @@ async fn look<K: Reconcile>(
                 .events
                 .tell(&about, EventReason::InvalidSpec, error)
                 .await;
-            Ok(Action::await_change())
+            Ok(None)
         }
     };
     context.metrics.running(&kind, -1);
     context.metrics.reconciled(&kind, begun.elapsed());
-    result
-}
-
-#[expect(
-    clippy::needless_pass_by_value,
-    reason = "the form of kube's error policy"
-)]
-fn failed<K: Reconcile>(
-    object: Arc<Guarded<K>>,
-    error: &ReconcileError,
-    context: Arc<Context>,
-) -> Action {
-    context.failed(&*object, error)
+    result.unwrap_or_else(|error| Some(context.failed(&*object, &error)))
 }

@@ -7,7 +7,7 @@ use super::guarded::Guarded;
 use super::metrics::Metrics;
 use super::scope::Watched;
 use kube::runtime::reflector::ObjectRef;
-use std::collections::HashSet;
+use std::collections::{HashSet, VecDeque};
 use tokio::sync::mpsc::{self, error::SendError};
 
 /// Looks that may wait to be begun.
@@ -24,7 +24,7 @@ pub(crate) struct Sender<K: Watched> {
 pub(crate) struct Queue<K: Watched> {
     names: mpsc::Receiver<ObjectRef<Guarded<K>>>,
     /// What came before the loop began: each name once, so no more than there are objects.
-    early: HashSet<ObjectRef<Guarded<K>>>,
+    early: VecDeque<ObjectRef<Guarded<K>>>,
     metrics: Metrics,
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn queue<K: Watched>(metrics: &Metrics) -> (Sender<K>, Queue<K>) {
     };
     let queue = Queue {
         names: receiver,
-        early: HashSet::new(),
+        early: VecDeque::new(),
         metrics: metrics.clone(),
     };
     (sender, queue)
@@ -56,8 +56,11 @@ impl<K: Watched> Queue<K> {
     /// Puts names aside until it is dropped or no watch is left. A loop begins when the watches have listed
     /// everything, which they never would if they were held up.
     pub(crate) async fn gather(&mut self) {
+        let mut seen = HashSet::new();
         while let Some(name) = self.names.recv().await {
-            if !self.early.insert(name) {
+            if seen.insert(name.clone()) {
+self.early.push_back(name);
+} else {
                 self.metrics.queued(&K::kind(&()), -1);
             }
         }
@@ -65,8 +68,7 @@ impl<K: Watched> Queue<K> {
 
     /// The next name; none once no watch is left.
     pub(crate) async fn recv(&mut self) -> Option<ObjectRef<Guarded<K>>> {
-        let early = self.early.extract_if(|_| true).next();
-        let next = match early {
+        let next = match self.early.pop_front() {
             Some(name) => name,
             None => self.names.recv().await?,
         };

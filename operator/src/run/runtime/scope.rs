@@ -522,6 +522,7 @@ fn found<K: Watched>(store: &Store<K>, namespace: &str, cluster: &str) -> Vec<Fo
     store
         .of_cluster(namespace, cluster)
         .into_iter()
+        .filter(|object| object.meta().namespace.as_deref() == Some(namespace))
         .filter_map(|object| {
             let owners = object.owner_references();
             let owner = owners.iter().find(|owner| owner.controller == Some(true));

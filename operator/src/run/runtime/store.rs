@@ -1,4 +1,4 @@
-//! The cache of one watched kind, indexed by cluster.
+//! The cache of one watched kind, indexed by cluster and by the name on its brokers.
 //!
 //! **Invariant:** finding a cluster's objects does not depend on how many other clusters there are. Index and
 //! objects change under one lock, because a reconcile takes a missing object for a deleted one.
@@ -19,20 +19,17 @@ pub(crate) trait Cached: Resource<DynamicType = ()> + Clone + 'static {}
 
 impl<K: Resource<DynamicType = ()> + Clone + 'static> Cached for K {}
 
-/// Finds the name of the cluster that an object belongs to.
-pub(crate) type ClusterOf<K> = fn(&K) -> Option<&str>;
+/// Finds the namespace and name of an object's cluster, and the name that the object has on its brokers, if any.
+pub(crate) type ClusterOf<K> = fn(&K) -> Option<[&str; 3]>;
 
 /// The [`ClusterOf`] of objects that the operator creates.
-pub(crate) fn by_label<K: Resource>(object: &K) -> Option<&str> {
-    object.labels().get(LABEL_CLUSTER).map(String::as_str)
+pub(crate) fn by_label<K: Resource>(object: &K) -> Option<[&str; 3]> {
+    let cluster = object.labels().get(LABEL_CLUSTER)?.as_str();
+    Some([object.meta().namespace.as_deref()?, cluster, ""])
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
-    namespace: String,
-    cluster: String,
-    name: String,
-}
+/// What [`ClusterOf`] finds, and then the object's own namespace and name.
+type Entry = [String; 5];
 
 /// A reflector's store with the index.
 #[derive(Clone)]
@@ -85,16 +82,17 @@ impl<K: Cached> Store<K> {
 
     /// The objects of one cluster, in the order of their names.
     pub(crate) fn of_cluster(&self, namespace: &str, cluster: &str) -> Vec<Arc<K>> {
-        let first = Entry {
-            namespace: namespace.to_owned(),
-            cluster: cluster.to_owned(),
-            name: String::new(),
-        };
+        self.under(&[namespace, cluster])
+    }
+
+    /// The objects whose [`ClusterOf`] begins with `key`.
+    pub(crate) fn under(&self, key: &[&str]) -> Vec<Arc<K>> {
+        let first: Entry = std::array::from_fn(|at| key.get(at).copied().unwrap_or("").to_owned());
         self.index
             .lock()
             .range(first..)
-            .take_while(|entry| entry.namespace == namespace && entry.cluster == cluster)
-            .filter_map(|entry| self.named(namespace, &entry.name))
+            .take_while(|entry| entry[..key.len()] == *key)
+            .filter_map(|[.., namespace, name]| self.named(namespace, name))
             .collect()
     }
 
@@ -121,11 +119,9 @@ impl<K: Cached> Store<K> {
     }
 
     fn entry(&self, object: &K) -> Option<Entry> {
-        Some(Entry {
-            namespace: object.namespace()?,
-            cluster: (self.cluster_of)(object)?.to_owned(),
-            name: object.name_any(),
-        })
+        let [home, cluster, stored] = (self.cluster_of)(object)?.map(str::to_owned);
+        let (namespace, name) = (object.namespace()?, object.name_any());
+        Some([home, cluster, stored, namespace, name])
     }
 }
 
@@ -170,7 +166,7 @@ mod tests {
                 });
                 let mut scan = store.state();
                 prop_assert_eq!(store.index.lock().len(), scan.len());
-                scan.retain(|one| one.namespace().unwrap() == "0" && by_label(&**one) == Some("1"));
+                scan.retain(|one| one.namespace().unwrap() == "0" && one.labels()[LABEL_CLUSTER] == "1");
                 scan.sort_by_key(|one| one.name_any());
                 prop_assert_eq!(store.of_cluster("0", "1"), scan);
             }

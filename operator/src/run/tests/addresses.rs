@@ -5,7 +5,6 @@ use crate::plan::Component;
 use crate::run::cluster::addresses::broker_address;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::backoff::CONFLICT;
-use kube::runtime::controller::Action;
 
 /// Applies the first group until it is whole, and makes its pods.
 async fn apply(world: &mut World) {
@@ -76,7 +75,7 @@ async fn a_refused_address_is_asked_for_in_later_passes_and_given_up_after_a_sec
         for _ in 0..2 {
             let look = Box::pin(async {
                 let error = cluster.reconcile(context).await.unwrap_err();
-                assert_eq!(context.failed(cluster, &error), Action::requeue(CONFLICT));
+                assert_eq!(context.failed(cluster, &error), CONFLICT);
             });
             serve_on(&mut world, &mut server, usize::MAX, look).await;
             assert_eq!(service(&world, "0"), None);

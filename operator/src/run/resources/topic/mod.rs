@@ -9,7 +9,7 @@ mod placement;
 
 use super::broker_object::{self, Outcome};
 use super::lifecycle::{
-    BrokerResource, Condition, NotApplied, Report, Target, invalid, objects_in,
+    BrokerResource, Condition, NotApplied, Report, Target, invalid, objects,
 };
 use super::lite::{self, ExpiryWish};
 use super::quota::QuotaWish;
@@ -174,7 +174,7 @@ fn of_placed(
     let (parts, is_placed) = (Parts { context, cluster }, |it: &Topic| {
         !it.spec.groups.is_empty()
     });
-    let own = objects_in(parts, parts.namespace(), is_placed);
+    let own = objects(parts, None, |it: &Topic| !it.is_guest() && is_placed(it));
     own.iter()
         .chain(&guests(parts, is_placed))
         .filter_map(name)

@@ -357,6 +357,11 @@ pub(super) const LATE: &[Promise] = &[
         storage::class,
     ),
     promise(
+        "move-replace",
+        "replace copies a healthy master first, and no send fails",
+        storage::replace,
+    ),
+    promise(
         "move-node",
         "a single broker moves to another node and to half the size, and no send fails",
         storage::node,

@@ -194,7 +194,7 @@ fn members(cluster: &RocketMq<'_>, group: i32) -> anyhow::Result<Vec<Member>> {
 }
 
 /// Waits for the end of an operation, which must be a good one.
-fn ended(cluster: &RocketMq<'_>, name: &str) -> anyhow::Result<()> {
+pub(super) fn ended(cluster: &RocketMq<'_>, name: &str) -> anyhow::Result<()> {
     let place = (cluster.namespace(), "rmqop", name);
     let what = "the operation ends";
     let operation = cluster

@@ -99,6 +99,28 @@ pub(super) fn node(kube: &KubeCluster) -> Found {
     Ok(format!("{placed} {halved}"))
 }
 
+/// `replace` of a healthy master copies first, and leaves the other member its volume.
+pub(super) fn replace(kube: &KubeCluster) -> Found {
+    kube.own()?;
+    let spec = light().replace(", terminationGracePeriod: 10s", "");
+    let group = Group::up_as(kube, "renew", (&opened(&spec, 31681), "2/2"))?;
+    let (cluster, namespace) = (&group.cluster, group.cluster.namespace());
+    let (old, pod) = (uids(cluster)?, group.master()?);
+    let operation = json!({
+        "apiVersion": "rocketmq.rs/v1alpha1", "kind": "Operation", "metadata": {"name": "replace", "namespace": namespace},
+        "spec": {"cluster": "renew", "type": "ReplaceReplica", "pod": pod},
+    });
+    let (_, said) = observe(&group, || {
+        kube.apply(&operation.to_string())?;
+        follow(&group, (&old, 1), |_| Ok(()))
+    })?;
+    ensure!(said.failed == 0, "{said}");
+    super::operations::ended(cluster, "replace")?;
+    let claim = json!(format!("data-{pod}")).to_string();
+    ensure!(uids(cluster)?.get(&claim) != old.get(&claim), "{pod} has kept its volume");
+    Ok(format!("({said})"))
+}
+
 /// During each of the three copies, the operator, the new member and the master are killed.
 pub(super) fn kills(kube: &KubeCluster) -> Found {
     kube.own()?;
@@ -256,15 +278,21 @@ fn unnoticed(group: &Group<'_>, edit: &Value) -> Found {
     Ok(format!("({said})"))
 }
 
-/// Edits `spec.brokers`, and counts the whole copies until the move has ended.
-fn watch(
+/// Edits `spec.brokers`, and follows the move of all members.
+fn watch(group: &Group<'_>, edit: &Value, meanwhile: impl FnMut(&Value) -> anyhow::Result<()>) -> Found {
+    let old = uids(&group.cluster)?;
+    group.cluster.patch(&json!({"spec": {"brokers": edit}}).to_string())?;
+    follow(group, (&old, 0), meanwhile)
+}
+
+/// Counts the whole copies until the move has ended, with `kept` of the `old` claims.
+fn follow(
     group: &Group<'_>,
-    edit: &Value,
+    (old, kept): (&BTreeMap<String, Value>, usize),
     mut meanwhile: impl FnMut(&Value) -> anyhow::Result<()>,
 ) -> Found {
     let cluster = &group.cluster;
-    let (old, mut whole, mut last) = (uids(cluster)?, BTreeMap::new(), Value::Null);
-    cluster.patch(&json!({"spec": {"brokers": edit}}).to_string())?;
+    let (mut whole, mut last) = (BTreeMap::new(), Value::Null);
     until_every(
         Duration::from_millis(500),
         3 * CHANGE,
@@ -300,7 +328,7 @@ fn watch(
             }
             meanwhile(&status)?;
             Ok(now.len() == old.len()
-                && !old.values().any(exists)
+                && old.values().filter(|uid| exists(uid)).count() == kept
                 && is(&cluster.object()?, "Stable"))
         },
     )?;

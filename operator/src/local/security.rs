@@ -93,6 +93,11 @@ impl SecurityPlan {
         self.passwords_dir().join(user.username())
     }
 
+    /// The folder with an empty file for each user that a team has ever declared.
+    pub fn team_users_dir(&self) -> PathBuf {
+        self.dir.join("team-users")
+    }
+
     pub(super) fn passwords_dir(&self) -> PathBuf {
         self.dir.join("users")
     }

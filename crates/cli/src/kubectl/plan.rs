@@ -152,8 +152,10 @@ fn text(preview: &Preview) -> String {
     }));
     lines.extend(preview.order.iter().map(|note| format!("topic   {note}")));
     if lines.is_empty() {
-        return "no changes".to_owned();
+        lines.push("no changes".to_owned());
     }
+    let note = "note    the plan does not cover the objects in teams' namespaces";
+    lines.extend(preview.omits_teams.then(|| note.to_owned()));
     lines.join("\n")
 }
 
@@ -213,5 +215,7 @@ mod tests {
             "create  Service a\nchange  StatefulSet b (spec.replicas)\ndelete  Deployment c\n\
              set     broker-0: fileReservedTime\nrestart b-1\nremove  broker-2, once it is empty"
         );
+        preview.omits_teams = true;
+        assert!(text(&preview).ends_with("objects in teams' namespaces"));
     }
 }

@@ -317,7 +317,8 @@ async fn apply_users(cluster: &LocalCluster, objects: &Objects, master: Option<&
         return true;
     };
     say!("TLS clients should trust {}", security.ca_path().display());
-    if objects.users.is_empty() {
+    let had_teams = security.team_users_dir().exists();
+    if objects.users.is_empty() && !had_teams {
         return true;
     }
     let masters = match master {
@@ -334,6 +335,11 @@ async fn apply_users(cluster: &LocalCluster, objects: &Objects, master: Option<&
         {
             Ok(()) => say!("applied User {name}; its password is in {}", path.display()),
             Err(why) => failures.push(format!("cannot apply User {name}: {why}")),
+        }
+    }
+    for master in masters.into_iter().filter(|_| had_teams) {
+        if let Err(why) = Box::pin(cluster.disable_former(&objects.users, master)).await {
+            failures.push(format!("cannot disable the teams' former users: {why}"));
         }
     }
     warn(&failures)

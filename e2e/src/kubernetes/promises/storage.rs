@@ -117,7 +117,10 @@ pub(super) fn replace(kube: &KubeCluster) -> Found {
     ensure!(said.failed == 0, "{said}");
     super::operations::ended(cluster, "replace")?;
     let claim = json!(format!("data-{pod}")).to_string();
-    ensure!(uids(cluster)?.get(&claim) != old.get(&claim), "{pod} has kept its volume");
+    ensure!(
+        uids(cluster)?.get(&claim) != old.get(&claim),
+        "{pod} has kept its volume"
+    );
     Ok(format!("({said})"))
 }
 
@@ -279,9 +282,15 @@ fn unnoticed(group: &Group<'_>, edit: &Value) -> Found {
 }
 
 /// Edits `spec.brokers`, and follows the move of all members.
-fn watch(group: &Group<'_>, edit: &Value, meanwhile: impl FnMut(&Value) -> anyhow::Result<()>) -> Found {
+fn watch(
+    group: &Group<'_>,
+    edit: &Value,
+    meanwhile: impl FnMut(&Value) -> anyhow::Result<()>,
+) -> Found {
     let old = uids(&group.cluster)?;
-    group.cluster.patch(&json!({"spec": {"brokers": edit}}).to_string())?;
+    group
+        .cluster
+        .patch(&json!({"spec": {"brokers": edit}}).to_string())?;
     follow(group, (&old, 0), meanwhile)
 }
 

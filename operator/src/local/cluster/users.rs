@@ -5,8 +5,10 @@
 use super::LocalCluster;
 use crate::local::archive::{Contents, values};
 use crate::local::{SecurityPlan, security};
-use crate::run::security::now;
+use crate::run::{disable_at, security::now};
 use crate::security::accounts::{acl, user_info};
+use crate::teams::Declared as _;
+use rmq_admin::AskError;
 use rmq_operator_api::{AclPolicy, User};
 use std::error::Error;
 use std::io;
@@ -63,12 +65,24 @@ impl LocalCluster {
     ) -> Result<(), Box<dyn Error>> {
         let info = user_info(user, &security.passwords(user)?, now());
         let acl = acl(user.username(), from_ref(user), policies)?;
+        if user.is_guest() {
+            security::write(&security.team_users_dir().join(user.username()), "")?;
+        }
         let admin = self.admin();
         for master in masters {
             admin.put_user_at(master, &info).await?;
             admin.replace_acl_at(master, user.username(), &acl).await?;
         }
         Ok(())
+    }
+
+    /// Disables the users that a team once declared and that are not among `users`, as after a withdrawn grant.
+    pub async fn disable_former(&self, users: &[User], master: String) -> Result<(), AskError> {
+        let dir = self.security().map(SecurityPlan::team_users_dir);
+        let was_teams = |name: &str| dir.iter().any(|it| it.join(name).is_file());
+        let is_former =
+            |name: &str| was_teams(name) && users.iter().all(|it| it.username() != name);
+        disable_at(&self.admin(), master, &is_former).await
     }
 
     /// The master of every group. This reads the state of the whole cluster.

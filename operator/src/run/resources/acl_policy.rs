@@ -4,8 +4,8 @@
 
 use super::broker_object::{Outcome, on_every_master};
 use super::lifecycle::{BrokerResource, Condition, NotApplied, Report, Target, objects, rank};
-use super::user::unless_unsupported;
 use super::teams;
+use super::user::unless_unsupported;
 use crate::build::Kind;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::{Context, ReconcileError};

@@ -164,15 +164,21 @@ async fn withdraw(parts: Parts<'_>, prefix: &str) -> Outcome {
 
 pub(super) async fn disable_all(parts: Parts<'_>, is_meant: &impl Fn(&str) -> bool) -> Outcome {
     let admin = &parts.identified_admin().await;
-    let sweep = |master: String| async move {
-        for user in unless_unsupported(admin.users_at(&master).await)? {
-            if is_meant(&user.username) && user.user_type.as_deref() != Some("Super") {
-                disable(admin, &master, user).await?;
-            }
+    on_every_master(parts, |master| disable_at(admin, master, is_meant)).await
+}
+
+/// Disables the normal users that are meant on one master.
+pub(crate) async fn disable_at(
+    admin: &AdminClient,
+    master: String,
+    is_meant: &impl Fn(&str) -> bool,
+) -> Result<(), AskError> {
+    for user in unless_unsupported(admin.users_at(&master).await)? {
+        if is_meant(&user.username) && user.user_type.as_deref() != Some("Super") {
+            disable(admin, &master, user).await?;
         }
-        Ok(())
-    };
-    on_every_master(parts, sweep).await
+    }
+    Ok(())
 }
 
 pub(super) async fn disable(admin: &AdminClient, at: &str, it: UserInfo) -> Result<(), AskError> {

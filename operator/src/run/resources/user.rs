@@ -117,11 +117,19 @@ impl BrokerResource for User {
         Ok((outcome, overlap.map(|overlap| overlap.until)))
     }
 
-    /// A mistake must not keep a user from being disabled. The reconcile is repeated, and so is this.
+    /// A mistake must not keep a user from being disabled, or its clients from trusting a new CA. The reconcile is
+    /// repeated, and so is this.
     async fn when_refused(&self, parts: Parts<'_>) {
         let is_first = teams::named::<Self>(parts, self.username()).first() == Some(self);
         if !self.spec.enabled && is_first {
             let _ = teams::disable_all(parts, &|name| name == self.username()).await;
+        }
+        let secret = StoredSecret::read_in(parts, self.origin(), self.secret_name()).await;
+        if let Some(mut secret) = secret.ok().filter(StoredSecret::exists)
+            && let Ok(connection) = Box::pin(connection(self, parts)).await
+        {
+            let files = secret.files().into_iter().chain(connection).collect();
+            let _ = secret.write(files, self.controller_owner_ref(&())).await;
         }
     }
 

@@ -10,8 +10,8 @@ use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Resource, ResourceExt};
 use rmq_operator_api::EventReason;
 use std::{collections::HashMap, sync::Arc, time::Duration};
-use tokio::{sync::watch, task::JoinSet};
 use tokio::time::Instant;
+use tokio::{sync::watch, task::JoinSet};
 use tracing::Instrument as _;
 
 /// How long an object that does not change waits for its next reconcile. With none, it waits for a change.

@@ -59,8 +59,8 @@ impl<K: Watched> Queue<K> {
         let mut seen = HashSet::new();
         while let Some(name) = self.names.recv().await {
             if seen.insert(name.clone()) {
-self.early.push_back(name);
-} else {
+                self.early.push_back(name);
+            } else {
                 self.metrics.queued(&K::kind(&()), -1);
             }
         }

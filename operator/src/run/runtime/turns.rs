@@ -38,7 +38,12 @@ impl Turns {
     }
 
     /// Runs `reconcile` in its turn, after a `change` or after `wait`. Returns none if [`Self::close`] came first.
-    pub(super) async fn run<T>(&self, change: &mut watch::Receiver<()>, wait: Duration, reconcile: impl Future<Output = T>) -> Option<T> {
+    pub(super) async fn run<T>(
+        &self,
+        change: &mut watch::Receiver<()>,
+        wait: Duration,
+        reconcile: impl Future<Output = T>,
+    ) -> Option<T> {
         let gate = tokio::select! {
             biased;
             _ = change.changed() => None,
@@ -75,7 +80,12 @@ mod tests {
             sleep(SLOW).await;
             start
         };
-        join_all(changes.iter_mut().map(|it| turns.run(it, Duration::ZERO, reconcile()))).await
+        join_all(
+            changes
+                .iter_mut()
+                .map(|it| turns.run(it, Duration::ZERO, reconcile())),
+        )
+        .await
     }
 
     #[tokio::test(start_paused = true)]

@@ -111,3 +111,16 @@ async fn another_list_of_who_may_connect_is_foretold_wherever_the_operator_runs(
         assert_eq!(objects, ["NetworkPolicy shop-broker"]);
     }
 }
+
+#[tokio::test]
+async fn a_preview_says_that_it_omits_teams_objects_and_takes_their_absence_for_no_change() {
+    let spec = json!({"console": {}, "teams": [{"namespaces": ["a"], "prefix": "a-"}]});
+    let mut world = at_rest(&spec).await;
+    let owners = json!({"owners.json": r#"{"topics":{"a-x":"a/a-x"}}"#});
+    let map = world
+        .objects
+        .get_mut(&path(Kind::ConfigMap, "shop-console"));
+    map.unwrap()["data"] = owners;
+    let found = foretold(&mut world, &spec).await;
+    assert!(found.omits_teams && found.changes.is_empty(), "{found:?}");
+}

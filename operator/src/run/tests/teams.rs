@@ -451,3 +451,48 @@ async fn a_teams_topic_holds_up_a_scale_in_only_until_the_owner_declares_it() {
         assert_eq!(found.as_deref(), blocker);
     }
 }
+
+#[tokio::test]
+async fn a_refused_users_secret_follows_the_ca_and_the_endpoints_and_keeps_its_password() {
+    let (rig, secret) = (Rig::new().await, "a/secrets/shop-user-a-x");
+    rig.put_secret("mq/secrets/shop-ca-cert", "ca.crt", "first");
+    rig.edit("a/users/a-x", json!({}), "Applied").await;
+    let password = rig.secret(secret, "secretKey").unwrap();
+    rig.put_secret("mq/secrets/shop-ca-cert", "ca.crt", "second");
+    let endpoints = json!({"nameServer": "n:1", "proxyGrpc": "p:2", "proxyRemoting": "p:3"});
+    rig.server
+        .put(CLUSTER, json!({"status": {"endpoints": endpoints}}));
+    rig.edit("a/users/a-x", json!({"type": "Super"}), "NotGranted")
+        .await;
+    assert_eq!(rig.secret(secret, "ca.crt").unwrap(), "second\n");
+    assert_eq!(rig.secret(secret, "secretKey"), Some(password));
+    for key in ["proxyGrpc", "proxyRemoting"] {
+        assert_eq!(rig.secret(secret, key).as_deref(), endpoints[key].as_str());
+    }
+}
+
+#[tokio::test]
+async fn the_owners_denial_of_a_whole_name_holds_and_that_of_a_pattern_yields_to_a_longer_name() {
+    use rmq_auth::{Acl, Actions, Resource};
+    let (rig, topics) = (Rig::new().await, ["a-name", "a-pattern"]);
+    let own = json!({"permissions": [{"topics": topics, "actions": ["Sub"]}]});
+    rig.edit("a/users/a-x", own, "Applied").await;
+    let denial = json!([{"topics": ["a-name", "a-p*"], "actions": ["Sub"], "decision": "Deny"}]);
+    rig.edit(
+        "mq/aclpolicies/p",
+        json!({"user": "a-x", "permissions": denial}),
+        "Applied",
+    )
+    .await;
+    rig.edit(
+        "a/aclpolicies/p",
+        json!({"user": "a-x", "permissions": reading("a-name")}),
+        "Applied",
+    )
+    .await;
+    let policies = rig.master.lock().acls["User:a-x"]["policies"].clone();
+    let acl = Acl::new(&serde_json::from_value::<Vec<_>>(policies).unwrap()).unwrap();
+    let reads =
+        topics.map(|it| acl.allows(Resource::topic(it), Actions::SUB, [127, 0, 0, 1].into()));
+    assert_eq!(reads, [false, true]);
+}

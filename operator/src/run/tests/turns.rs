@@ -86,8 +86,15 @@ async fn changes_during_a_reconcile_bring_one_more_after_it_and_a_stop_ends_the_
             sender.send(ObjectRef::from_obj(&object)).await.unwrap();
         }
     };
-    tokio::join!(edits, control::run(store, queue, Arc::new(context), until(405)));
-    let starts: Vec<_> = STARTS.lock().iter().map(|it| (*it - begun).as_secs()).collect();
+    tokio::join!(
+        edits,
+        control::run(store, queue, Arc::new(context), until(405))
+    );
+    let starts: Vec<_> = STARTS
+        .lock()
+        .iter()
+        .map(|it| (*it - begun).as_secs())
+        .collect();
     assert_eq!(starts, [0, 10, 20, 130, 150, 400]);
     assert_eq!(begun.elapsed().as_secs(), 410);
 }

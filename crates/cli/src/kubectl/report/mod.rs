@@ -161,6 +161,9 @@ impl Report {
             self.want_output(object);
             if let ("rocketmqclusters", Some(spec)) = (kind, object.get_mut("spec")) {
                 redact::object(spec, false, &mut self.hidden);
+                let teams = spec["teams"].as_array().into_iter().flatten();
+                let line = |it: &Value| format!("objects in {}: not collected\n", it["namespaces"]);
+                self.missing.extend(teams.map(line));
             }
             redact::object(object, false, &mut Vec::new());
         }

@@ -47,6 +47,7 @@ fn broken_cluster(uri: &str) -> Option<(StatusCode, String)> {
             }},
             "spec": {
                 "archive": {"endpoint": "https://me:4711@store.invalid", "url": "az://a?sig=4711"},
+                "teams": [{"namespaces": ["orders"], "prefix": "o-"}],
                 "configFiles": {"broker": "a=4711"},
                 "brokers": {
                     "config": {"tls.server.keyPassword": 4711, "misspelt": "a\"b-c-d-4711", "fileReservedTime": 96},
@@ -101,6 +102,7 @@ async fn a_report_has_no_secret_and_lists_what_it_could_not_get() {
         ("missing.txt", "metrics/shop-0.txt: no response"),
         ("missing.txt", "objects/nodes.json: "),
         ("missing.txt", "objects/events.json: cut off"),
+        ("missing.txt", "objects in [\"orders\"]: not collected"),
         ("missing.txt", "admin/status.txt: "),
     ] {
         assert!(files[name].contains(kept), "{kept}: {}", files[name]);

@@ -89,3 +89,24 @@ fn a_team_takes_neither_the_name_nor_the_password_of_the_owners_user() {
         assert!(error.contains(words), "{error}");
     }
 }
+
+#[test]
+fn a_withdrawn_grant_disables_its_users_until_it_is_given_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let (withdrawn, _) = EXAMPLE.split_once("  teams:").unwrap();
+    for text in [EXAMPLE, withdrawn, EXAMPLE] {
+        let manifest = write(dir.path(), "teams.yaml", text);
+        let mut cluster = Running::start(&[
+            "up",
+            &manifest,
+            "--ports=free",
+            "-ojson",
+            "--data",
+            data(&dir),
+        ]);
+        let words = ["send", "orders-placed", "hello"];
+        let sent = admin_as("orders-app", &dir, &cluster.json(), &words);
+        assert_eq!(sent.is_ok(), text == EXAMPLE, "{sent:?}");
+        assert_eq!(cluster.terminate().code(), Some(0));
+    }
+}

@@ -12,13 +12,13 @@ use super::{desired, problems, with_controllers};
 use crate::build::{GroupFacts, Kind, Object, network};
 use crate::config_files::merged;
 use crate::observe::{Observed, PodSeen};
-use crate::plan;
 use crate::run::resources::{lifecycle::in_force, topic::order};
 use crate::run::runtime::context::Context;
 use crate::run::runtime::metrics::Metrics;
 use crate::run::runtime::options::OperatorOptions;
 use crate::run::runtime::scope::Stores;
 use crate::run::security::final_stage;
+use crate::{owners::OwnersFile, plan};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Client, Resource as _, ResourceExt as _};
 use rmq_operator_api::keys::{
@@ -72,6 +72,8 @@ pub struct Preview {
     pub removed: Vec<String>,
     /// What a scaling means for the order of messages, a line for each topic.
     pub order: Vec<String>,
+    /// Whether the cluster has teams, whose objects a preview does not read.
+    pub omits_teams: bool,
     /// The archives that groups would lose access to, by broker name. Nothing is applied while those retain history.
     pub abandoned_archives: BTreeMap<String, String>,
 }
@@ -253,6 +255,7 @@ fn look(parts: Parts<'_>, old: Option<&RocketMQCluster>) -> Preview {
     let wanted = objects(parts);
     let earlier = old.map_or_else(Vec::new, |cluster| objects(Parts { cluster, ..parts }));
     let mut preview = Preview {
+        omits_teams: old.is_some_and(|it| !it.spec.teams.is_empty()),
         deleted: changes::deleted(parts, &wanted, &earlier),
         ..Preview::default()
     };
@@ -261,7 +264,9 @@ fn look(parts: Parts<'_>, old: Option<&RocketMQCluster>) -> Preview {
         let before = changes::find(&earlier, object.kind, &object.name);
         let live = changes::live(parts, object, before);
         let changed = |part| changes::field(object, before, live.as_ref()?, part);
-        let field = changed("");
+        // The console's file names the teams' objects too, so it would always seem to change.
+        let field =
+            changed("").filter(|it| !(preview.omits_teams && it.ends_with(OwnersFile::NAME)));
         if live.is_some() && field.is_none() {
             continue;
         }

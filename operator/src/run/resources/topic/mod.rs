@@ -8,9 +8,7 @@ pub(crate) mod order;
 mod placement;
 
 use super::broker_object::{self, Outcome};
-use super::lifecycle::{
-    BrokerResource, Condition, NotApplied, Report, Target, invalid, objects,
-};
+use super::lifecycle::{BrokerResource, Condition, NotApplied, Report, Target, invalid, objects};
 use super::lite::{self, ExpiryWish};
 use super::quota::QuotaWish;
 use super::retention::{self, RetentionWish};

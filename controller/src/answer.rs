@@ -25,6 +25,7 @@ pub(crate) struct Call {
     pub(crate) opaque: i32,
     pub(crate) ext: ExtFields<'static>,
     pub(crate) body: Bytes,
+    pub(crate) wants_reply: bool,
     /// When it was read.
     pub(crate) received: Moment,
 }

@@ -42,6 +42,8 @@ pub(crate) struct Core {
     pub(crate) releases: Releases,
     /// Wakes the leader's work before its next tick.
     pub(crate) due: Notify,
+    /// Has the leader tick once more although all groups were calm.
+    pub(crate) news: Notify,
     clock: Arc<dyn Clock>,
     started: Instant,
     lead: Mutex<Option<Lead>>,
@@ -74,6 +76,7 @@ impl Core {
             others: Others::default(),
             releases: Releases::default(),
             due: Notify::new(),
+news: Notify::new(),
             clock,
             started: Instant::now(),
             lead: Mutex::default(),

@@ -1,5 +1,5 @@
-//! What a leader does without being asked: it follows its leadership, looks for lost masters every
-//! 50 ms, proposes elections, and sets the configuration of its file where nobody has.
+//! What a leader does without being asked: it follows its leadership, looks for lost masters,
+//! proposes elections, and sets the configuration of its file where nobody has.
 //!
 //! **Invariant:** for each election, settling and rebuild that the detector wanted, the detector is told once
 //! its fate is known; if the leadership ends before, that detector is gone with it.
@@ -13,32 +13,41 @@ use rmq_controller_fsm::{
 };
 use rmq_raft::{Leadership, ProposeError};
 use rmq_types::BrokerName;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{sleep, timeout};
 
 use crate::{core::Core, notice};
 
 const TICK: Duration = Duration::from_millis(50);
+/// The longest time without a tick.
+const REST: Duration = Duration::from_secs(2);
 
 /// Runs until it is dropped.
 pub(crate) async fn run(core: Arc<Core>) {
     let mut leaderships = core.node.leaderships();
-    let mut ticks = interval(TICK);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        if core.follow_leadership() {
+            plant(&core);
+        }
+        look(&core);
+        let until = core.now().plus_millis((REST + TICK).as_millis() as u64);
+        let calm = core.leading(|detector, state| detector.is_calm_until(until, state));
+        let rests = !matches!(calm, Ok((_, false)));
+        let tick = async {
+            if rests {
+                let _ = timeout(REST, core.news.notified()).await;
+            }
+            sleep(TICK).await;
+        };
         tokio::select! {
             changed = leaderships.changed() => {
                 if changed.is_err() {
                     return;
                 }
             }
-            _ = ticks.tick() => {}
-            () = core.due.notified() => {}
-        }
-        if core.follow_leadership() {
-            plant(&core);
-        }
-        look(&core);
-    }
+() = tick => {}
+() = core.due.notified() => {}
+}
+}
 }
 
 /// Asks the detector what is due.

@@ -18,10 +18,7 @@ use rmq_protocol::{
     remoting::{Command, request_code},
 };
 use rmq_raft::BEHIND_MAX;
-use tokio::{
-    task::JoinSet,
-    time::{MissedTickBehavior, interval},
-};
+use tokio::task::JoinSet;
 
 use crate::core::Core;
 
@@ -72,11 +69,10 @@ impl Others {
 
 /// Asks the others every second; runs until it is dropped.
 pub(crate) async fn run(core: Arc<Core>) {
-    let mut ticks = interval(ASK_EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        ask_all(&core).await;
+let mut ticks = rmq_net::ticks(ASK_EVERY);
+loop {
+ask_all(&core).await;
+ticks.tick().await;
     }
 }
 

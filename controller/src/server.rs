@@ -282,6 +282,7 @@ impl Service for Port {
                 opaque: header.opaque,
                 ext: header.ext.clone().into_owned(),
                 body: Bytes::copy_from_slice(request.body),
+                wants_reply: request.wants_reply(),
                 received: self.core.now(),
             };
             let (core, wants_reply) = (Arc::clone(&self.core), request.wants_reply());

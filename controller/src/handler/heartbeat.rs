@@ -34,12 +34,17 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
         // An election, or the check of a master, may have waited for just this.
         misses_master || master.is_none_or(|master| !alive.contains(&master))
     })?;
+    core.news.notify_one();
     if urgent {
         core.due.notify_one();
     }
     if !call.conn.is_open() {
         // It was closed before it was heard.
         closed(core, call);
+    }
+    if !call.wants_reply && heartbeat.ours.is_some() {
+        // The copy over the silent connection earns no lease, so it needs no round.
+        return Ok(call.success());
     }
     core.confirm().await?;
     let (answer, view, lease_millis) = core.still_leading(leadership, |detector, state| {
@@ -85,6 +90,7 @@ pub(crate) fn closed(core: &Core, call: &Call) {
     if call.conn.ended_by_peer() {
         let (now, id) = (core.now(), ConnectionId(call.conn.id().0));
         let _ = core.leading(|detector, state| detector.closed(now, state, id));
+        core.due.notify_one();
     }
 }
 

@@ -14,7 +14,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 9978);
-/// Requests are handed on at once: one thread reads them all.
+/// One thread reads the requests, answers them and runs Raft, so that no message wakes a second one.
 const IO_THREADS: usize = 1;
 
 /// `rocketmq controller`
@@ -57,6 +57,8 @@ pub(crate) fn run(args: &ControllerArgs) -> anyhow::Result<()> {
     };
     role::run(args, &place, async || {
         let io = IoThreads::start(IO_THREADS, "controller-io").context("cannot start threads")?;
+        let handles = io.handles();
+        let _entered = handles.first().map(tokio::runtime::Handle::enter);
         let controller = Controller::start(&io, options, Arc::new(SystemClock))?;
         Ok(Server {
             controller,

@@ -56,7 +56,7 @@ impl Pauses {
         watching.spawn(async move {
             loop {
                 watched.lock().arrival(Instant::now());
-                tokio::time::sleep(CHECK_EVERY).await;
+                crate::next_tick(CHECK_EVERY).await;
             }
         });
         Self {

@@ -23,8 +23,8 @@
 //! - For each connection that the *peer* closed: [`Detector::closed`]. A process that is killed before it
 //!   read a response resets its connection instead, so brokers send each heartbeat over a second
 //!   connection too, over which nothing is answered.
-//! - Every 50 ms, and after each heartbeat of a group whose master is lost: [`Detector::tick`];
-//!   perform the returned actions in order. An [`Action::Elect`] is proposed to the log;
+//! - Every 50 ms unless [`Detector::is_calm_until`], and after each heartbeat of a group whose master is lost:
+//!   [`Detector::tick`]; perform the returned actions in order. An [`Action::Elect`] is proposed to the log;
 //!   whatever became of it goes to [`Detector::decided`].
 //! - On losing leadership: drop it.
 
@@ -367,6 +367,20 @@ impl Detector {
             actions.push(Action::Record(progress));
         }
         actions
+    }
+
+    /// Whether, after a tick, the next one may wait until `until` if nothing is heard or decided meanwhile.
+    #[must_use]
+    pub fn is_calm_until(&self, until: Moment, state: &State) -> bool {
+        state.groups().all(|(name, group)| {
+            let watch = self.groups.get(name);
+            watch.is_some_and(|watch| {
+                watch.phase == watch::Phase::Holding
+                    && watch.master().is_some()
+                    && !watch.is_silent(until, &self.settings)
+                    && watch.confirmed <= group.log().confirmed
+            })
+        })
     }
 
     /// A proposed election of the group was applied, or will never be.

@@ -164,7 +164,7 @@ impl Watch {
 
     /// The master was silent for so long that it is lost. Its lease may be from before the settings
     /// were changed.
-    fn is_silent(&self, now: Moment, settings: &Settings) -> bool {
+    pub(super) fn is_silent(&self, now: Moment, settings: &Settings) -> bool {
         let detected = self.heard_at.plus_millis(settings.detect_millis);
         now > detected.max(self.granted_until)
     }

@@ -595,3 +595,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_leader_may_rest_only_while_no_master_can_be_lost() {
+    let is_calm = |leader: &Leader, until| leader.detector.is_calm_until(at(until), &leader.state);
+    let mut leader = Leader::new(AckPolicy::AllInSync);
+    leader.hear_all(1000);
+    assert_eq!(leader.tick(1000), []);
+    assert!(is_calm(&leader, 6000));
+    assert!(!is_calm(&leader, 6001));
+    leader.detector.closed(at(1100), &leader.state, ConnectionId(1));
+    assert!(!is_calm(&leader, 1100));
+    leader.hear_all(1500);
+    assert!(is_calm(&leader, 6500));
+    leader.master_leaves(1600);
+    assert!(!is_calm(&leader, 1600));
+}

@@ -191,7 +191,7 @@ impl Appender {
         core.log_end.store(next.base, Ordering::Release);
         self.segment = next;
         self.writer = writer;
-        core.wake_preparer();
+        core.preparer.ring();
         Ok(())
     }
 

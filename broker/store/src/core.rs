@@ -9,9 +9,8 @@ use std::{
     io,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering, fence},
+        atomic::{AtomicI64, AtomicU8, AtomicU64, Ordering, fence},
     },
-    thread::Thread,
 };
 
 use parking_lot::Mutex;
@@ -19,6 +18,7 @@ use rmq_types::{Clock, CommitLogOffset};
 
 use crate::{
     append::Appender,
+    bell::Bell,
     checkpoint::{Checkpoint, Inventory},
     cold::ColdLog,
     error::AppendError,
@@ -99,11 +99,10 @@ pub(crate) struct Core {
     pub(crate) queues_durable: AtomicU64,
     /// The file after the last one, made ahead.
     pub(crate) next: Mutex<Option<Arc<Segment>>>,
-    /// Log offset at which the preparer wants to be woken.
-    pub(crate) prepare_at: AtomicU64,
-    pub(crate) preparer: OnceLock<Thread>,
-    pub(crate) flusher: OnceLock<Thread>,
-    pub(crate) flusher_waits: AtomicBool,
+pub(crate) preparer: Bell,
+pub(crate) flusher: Bell,
+pub(crate) checksummer: Bell,
+pub(crate) indexer: Bell,
     /// Percent in use of the fuller disk, the folder's or the log's, as last seen.
     pub(crate) disk_used: AtomicU8,
     /// The same of the log's disk alone.
@@ -172,10 +171,10 @@ impl Core {
             durable: AtomicU64::new(parts.log_end),
             queues_durable: AtomicU64::new(parts.queues_durable),
             next: Mutex::new(None),
-            prepare_at: AtomicU64::new(u64::MAX),
-            preparer: OnceLock::new(),
-            flusher: OnceLock::new(),
-            flusher_waits: AtomicBool::new(false),
+preparer: Bell::default(),
+flusher: Bell::default(),
+checksummer: Bell::default(),
+indexer: Bell::default(),
             disk_used: AtomicU8::new(0),
             log_disk_used: AtomicU8::new(0),
             flushing: Mutex::new(Vec::new()),
@@ -285,28 +284,18 @@ impl Core {
     /// After a round of appends that ended at `end`.
     pub(crate) fn appended(&self, end: u64) {
         self.listener.appended(CommitLogOffset::new(end));
-        if end >= self.prepare_at.load(Ordering::Relaxed) {
-            self.wake_preparer();
-        }
-        if self.options.flush == FlushMode::Sync {
-            // The flusher announces its sleep before it looks at the end of the log a last time.
-            fence(Ordering::SeqCst);
-            if self.flusher_waits.load(Ordering::Relaxed)
-                && self.flusher_waits.swap(false, Ordering::Relaxed)
-                && let Some(thread) = self.flusher.get()
-            {
-                thread.unpark();
-            }
-        }
+fence(Ordering::SeqCst);
+for bell in self.bells() { bell.reached(end); }
+}
+
+/// After a cut: the threads wait for offsets of the log as it was.
+    pub(crate) fn wake_threads(&self) {
+        self.bells().into_iter().for_each(Bell::ring);
     }
 
-    pub(crate) fn wake_preparer(&self) {
-        if self.prepare_at.swap(u64::MAX, Ordering::Relaxed) != u64::MAX
-            && let Some(thread) = self.preparer.get()
-        {
-            thread.unpark();
-        }
-    }
+    fn bells(&self) -> [&Bell; 4] {
+[&self.flusher, &self.preparer, &self.checksummer, &self.indexer]
+}
 
     /// Adds the file that follows the last one, made ahead or made now, to the chain. The lock is held
     /// throughout, so that the preparer cannot make the same file at the same time.

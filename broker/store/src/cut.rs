@@ -131,7 +131,7 @@ pub(crate) fn cut(core: &Core, to: u64) -> Result<(), CutError> {
             core.poison(&format!("truncating the commit log failed: {error}"));
         })?;
         core.received.store(to, Ordering::Release);
-        core.wake_preparer();
+        core.wake_threads();
         return Ok(());
     }
     // What goes, if anything, is the beginning of a record, which is in memory only.
@@ -331,6 +331,7 @@ fn begin_file(core: &Core, checkpoint: &mut Checkpoint, start: u64) -> io::Resul
     core.queues_durable.store(start, Ordering::Release);
     core.durable.store(start, Ordering::Release);
     core.log_end.store(start, Ordering::Release);
+core.wake_threads();
     core.received.store(start, Ordering::Release);
     Ok(())
 }

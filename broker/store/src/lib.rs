@@ -18,6 +18,7 @@
 
 mod any_queue;
 mod append;
+mod bell;
 mod boot;
 mod checkpoint;
 mod cold;

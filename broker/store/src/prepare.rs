@@ -8,7 +8,7 @@
 
 use std::{
     io,
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -19,7 +19,7 @@ use crate::{
     log::Segment,
     options::FlushMode,
     storage,
-    upkeep::{Stop, check_disk},
+    upkeep::{REST, Stop, check_disk},
 };
 
 /// Log behind the writer that readers may keep in the page tables; the writer's own pages leave them
@@ -59,14 +59,14 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
             check_disk(core);
             disk_seen = Instant::now();
         }
-        let ahead = pace.ahead(core.end(), Instant::now(), core.options.prepare_bytes);
-        if let Err(error) = prepare(core, ahead) {
+let end = core.end();
+        let ahead = pace.ahead(end, Instant::now(), core.options.prepare_bytes);
+        if let Err(error) = prepare(core, end, ahead) {
             if storage::is_full(&error) {
                 core.note_full();
             } else {
                 core.health.fail(Source::Log, &error);
             }
-            core.prepare_at.store(u64::MAX - 1, Ordering::Relaxed);
             if stop.wait(Duration::from_secs(1)) {
                 break;
             }
@@ -77,20 +77,26 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
             tracing::info!("disk space is available again; accepting new messages");
         }
         released.advance(core);
-        thread::park_timeout(Duration::from_secs(1));
+    let top_up = match core.options.flush {
+        FlushMode::Async { .. } => TOP_UP,
+        FlushMode::Sync => SETTLE_STEP,
+    };
+    let again = end + top_up.min(ahead / 2).max(1);
+    core.preparer.wait(&core.log_end, again, REST);
     }
 }
 
 /// Makes pages ready ahead of the writer, in this file and the next, and takes disk space further ahead.
-fn prepare(core: &Core, ahead: u64) -> io::Result<()> {
-    let end = core.end();
+fn prepare(core: &Core, end: u64, ahead: u64) -> io::Result<()> {
     let Some(segment) = core.chain.find(end) else {
         return Ok(());
     };
     let from = end - segment.base;
+    // A log that is hardly used, as on a laptop, is not worth megabytes of memory.
+    let pages = from + ahead.min(SETTLE_STEP.saturating_add(end.saturating_mul(8)));
     // Whole steps, each of which the page cache keeps as one block.
     let pages =
-        (from + ahead).next_multiple_of(PREPARE_STEP.min(core.options.prepare_bytes.max(1)));
+        pages.next_multiple_of(PREPARE_STEP.min(core.options.prepare_bytes.max(1)));
     let space = from + ahead * SPACE_AHEAD;
     // In large pieces, however little is topped up: each is an entry of the file system's journal.
     let space = space - space % core.options.prepare_bytes.max(1);
@@ -104,12 +110,6 @@ fn prepare(core: &Core, ahead: u64) -> io::Result<()> {
         let pages = pages.saturating_sub(segment.len());
         step(core, &next, 0, pages.min(next.len()))?;
     }
-    let top_up = match core.options.flush {
-        FlushMode::Async { .. } => TOP_UP,
-        FlushMode::Sync => SETTLE_STEP,
-    };
-    let again = end + top_up.min(ahead / 2);
-    core.prepare_at.store(again, Ordering::Relaxed);
     Ok(())
 }
 

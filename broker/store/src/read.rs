@@ -392,6 +392,8 @@ impl<'a> Scan<'a> {
             self.core
                 .integrity
                 .charge(self.outcome.bytes + self.rejected_bytes);
+            // It refills the allowance.
+            self.core.checksummer.reached(u64::MAX);
         }
         if !self.outcome.messages.is_empty() {
             self.outcome.status = ReadStatus::Found;

@@ -45,8 +45,10 @@ pub(crate) const FOLIO_MAX: u64 = 2 * 1024 * 1024;
 const PACE_QUEUES: usize = 128;
 /// Between two looks of the index while the log grows: what came meanwhile is a short piece of work.
 const INDEX_PAUSE: Duration = Duration::from_millis(20);
-/// The same while it does not.
-const INDEX_REST: Duration = Duration::from_millis(100);
+/// Log that is worth waking the index for. A lookup indexes the rest itself.
+const INDEX_BYTES: u64 = 512 * 1024;
+/// Longest sleep of a thread that waits for the log to grow.
+pub(crate) const REST: Duration = Duration::from_secs(1);
 /// Checksums are written this many times between two rounds of queue writes.
 const CHECKSUM_STEPS: u32 = 100;
 /// Every so many probes of the folder force a write to the disk.
@@ -131,10 +133,8 @@ impl Threads {
             stop,
             handles: Vec::new(),
         };
-        let flusher = threads.spawn("store-flush", core, flush_loop)?;
-        let _ = core.flusher.set(flusher);
-        let preparer = threads.spawn("store-prepare", core, prepare::run)?;
-        let _ = core.preparer.set(preparer);
+        threads.spawn("store-flush", core, flush_loop)?;
+        threads.spawn("store-prepare", core, prepare::run)?;
         threads.spawn("store-upkeep", core, upkeep_loop)?;
         threads.spawn("store-checksums", core, checksum_loop)?;
         threads.spawn("store-light", core, light::rebuild_loop)?;
@@ -149,16 +149,15 @@ impl Threads {
         name: &'static str,
         core: &Arc<Core>,
         body: fn(&Core, &Stop),
-    ) -> io::Result<thread::Thread> {
+    ) -> io::Result<()> {
         let (core, stop) = (Arc::clone(core), Arc::clone(&self.stop));
         let handle = thread::Builder::new().name(name.into()).spawn(move || {
             if catch_unwind(AssertUnwindSafe(|| body(&core, &stop))).is_err() {
                 core.poison(&format!("thread {name} panicked"));
             }
         })?;
-        let thread = handle.thread().clone();
         self.handles.push(handle);
-        Ok(thread)
+        Ok(())
     }
 
     /// Ends them and waits.
@@ -176,12 +175,7 @@ fn flush_loop(core: &Core, stop: &Stop) {
         FlushMode::Async { .. } => flush_behind(core, stop),
         FlushMode::Sync => {
             while !stop.is_set() {
-                core.flusher_waits.store(true, Ordering::SeqCst);
-                std::sync::atomic::fence(Ordering::SeqCst);
-                if core.end() <= core.durable.load(Ordering::Acquire) {
-                    thread::park_timeout(Duration::from_secs(1));
-                }
-                core.flusher_waits.store(false, Ordering::Relaxed);
+await_unflushed(core, stop);
                 if core.flush_log().is_err() && stop.wait(Duration::from_secs(1)) {
                     break;
                 }
@@ -192,22 +186,27 @@ fn flush_loop(core: &Core, stop: &Stop) {
     let _ = core.flush_log();
 }
 
+fn await_unflushed(core: &Core, stop: &Stop) {
+    let next = || core.durable.load(Ordering::Acquire) + 1;
+    while !stop.is_set() && !core.flusher.wait(&core.log_end, next(), REST) {}
+}
+
 /// Flushes in small steps what lies behind the writer's own block of the file: an append that stores
 /// into pages which are just being written waits for them, all other appends wait for it, and a flush
 /// of a whole interval at once keeps the disk from everybody else. A writer that stays in its block for
 /// an interval is slow, and is flushed with it.
 fn flush_behind(core: &Core, stop: &Stop) {
-    let (mut since, mut grows) = (None, false);
+    let mut since = None;
     loop {
+await_unflushed(core, stop);
         let interval = core.tuned.get().flush_interval;
         let step = (interval / FLUSH_STEPS).max(FLUSH_STEP_MIN).min(interval);
         let part = (step / FLUSH_STEP_PARTS).max(FLUSH_STEP_MIN).min(step);
-        if stop.wait(if grows { part } else { step }) {
+        if stop.wait(part) {
             return;
         }
         let end = core.end();
-        grows = core.durable.load(Ordering::Acquire) < end;
-        if !grows {
+if core.durable.load(Ordering::Acquire) >= end {
             since = None;
             continue;
         }
@@ -218,6 +217,9 @@ fn flush_behind(core: &Core, stop: &Stop) {
         let _ = core.flush_below(if due { end } else { behind });
         if due || seen <= behind {
             since = None;
+        } else {
+            let left = interval.saturating_sub(at.elapsed() + step + part);
+            core.flusher.wait(&core.log_end, behind + FOLIO_MAX, left.min(REST));
         }
     }
 }
@@ -259,7 +261,11 @@ fn upkeep_loop(core: &Core, stop: &Stop) {
 fn checksum_loop(core: &Core, stop: &Stop) {
     let step = (core.options.queue_flush_interval / CHECKSUM_STEPS).max(FLUSH_STEP_MIN);
     let mut aging = (Instant::now(), core.end());
-    while !stop.wait(step) {
+    let (mut pause, mut before) = (step, 0);
+    while !stop.wait(pause) {
+        // With sync flush, checksums wait until their records are on the disk.
+        let (durable, end) = (core.durable.load(Ordering::Acquire), core.end());
+        let is_quiet = std::mem::replace(&mut before, end) == end && durable >= end;
         if !core.health.has(Source::Folder) {
             integrity::persist(core, false);
             light::write_entries(core);
@@ -268,6 +274,9 @@ fn checksum_loop(core: &Core, stop: &Stop) {
             core.integrity.verify_below(aging.1.min(core.end()));
             aging = (Instant::now(), core.end());
         }
+        let rests = is_quiet && core.integrity.has_full_allowance();
+        let has_rested = rests && !core.checksummer.wait(&core.log_end, end + 1, REST);
+        pause = if has_rested { Duration::ZERO } else { step };
     }
 }
 
@@ -445,18 +454,14 @@ fn sync_queues(core: &Core, files: &[std::fs::File], all: bool) -> io::Result<()
 
 fn index_loop(core: &Core, stop: &Stop) {
     while !stop.is_set() {
-        let grows = core.index.seen() < core.confirmed();
-        let followed = core.index.follow(core, stop_check(stop));
+        let mark = core.end() + INDEX_BYTES;
+        let followed = core.index.follow(core, || stop.is_set());
         core.health.note(Source::Index, &followed);
         if followed.is_err() && stop.wait(Duration::from_secs(1)) {
             break;
         }
-        if stop.wait(if grows { INDEX_PAUSE } else { INDEX_REST }) {
+        if core.indexer.wait(&core.log_end, mark, REST / 2) && stop.wait(INDEX_PAUSE) {
             break;
         }
     }
-}
-
-fn stop_check(stop: &Stop) -> impl Fn() -> bool + '_ {
-    || stop.is_set()
 }

@@ -82,6 +82,10 @@ impl Integrity {
         self.allowance.load(Ordering::Relaxed) > 0
     }
 
+    pub(crate) fn has_full_allowance(&self) -> bool {
+        self.allowance.load(Ordering::Relaxed) == ALLOWANCE
+    }
+
     pub(crate) fn charge(&self, bytes: usize) {
         self.allowance
             .fetch_sub(bytes as i64 + READ_COST, Ordering::Relaxed);

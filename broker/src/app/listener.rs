@@ -1,6 +1,6 @@
 //! What the store says (a message arrived, a flush is done) becomes answers to waiting clients.
 //!
-//! Runs on the appending thread: an arrival that nobody waits for costs a fence and two loads.
+//! Runs on the appending thread: an arrival that nobody waits for costs a fence and three loads.
 //!
 //! **Invariant:** no wake-up is lost. Who waits says so and then looks for messages once more; who
 //! brings a message makes it visible and then looks who waits. A fence between the two steps on both
@@ -22,6 +22,7 @@ use crate::{
     shared::{
         Replication, Subsystem as _,
         commit::{answer_parked, refuse_parked},
+tempo::Tempo,
     },
 };
 
@@ -31,6 +32,7 @@ pub(crate) struct Arrivals {
     features: OnceLock<Weak<Features>>,
     pub(super) waiting_pulls: Arc<AtomicUsize>,
     pub(super) waiting_pops: Arc<AtomicUsize>,
+    pub(super) tempo: Arc<Tempo>,
     starting: Arc<Starting>,
     fan_out: FanOut,
     /// The broker in its group; nothing to ask without controllers.
@@ -63,6 +65,7 @@ impl Arrivals {
 
 impl StoreListener for Arrivals {
     fn arrived(&self, topic: &str, queue_id: u32, arrivals: &[Arrival]) {
+self.tempo.stir();
         if topic == system::SCHEDULE_TOPIC {
             if let Some(features) = self.features() {
                 features.delays.wake();

@@ -12,29 +12,27 @@ use crate::{
     features::Features,
     metrics::SAMPLE_SECONDS,
     replication,
-    shared::{Shared, change_log, commit},
+    shared::{Shared, change_log, commit, tempo::REST},
 };
 
-const TICK: Duration = Duration::from_millis(100);
-/// Ticks between expiries, table writes and samples: ten seconds.
-const SLOW_TICKS: u64 = SAMPLE_SECONDS * 10;
-/// Ticks between attempts to write the tables after one failed: a second.
-const RETRY_TICKS: u64 = 10;
+/// Between two expiries and samples.
+const SLOW: Duration = Duration::from_secs(SAMPLE_SECONDS);
+/// Between attempts to write the tables after one failed.
+const RETRY: Duration = Duration::from_secs(1);
 /// Enough for the allocator to give it a page of its own.
 const OWN_PAGE_BYTES: usize = 1 << 20;
 
 /// The loop; ends when its task is cancelled.
 pub(crate) async fn run(features: Arc<Features>) {
-    let mut interval = tokio::time::interval(TICK);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut ticks = 0u64;
+let tempo = &features.shared.process.tempo;
+tempo.stir();
+let (mut ticked, mut slow_due) = (Instant::now(), Instant::now() + SLOW);
     let mut offsets_due = 0i64;
-    let mut written_at = 0;
+    let mut written_at = Instant::now();
     // Beside the loop: a disk that hangs keeps nobody waiting, and is no reason to end the process.
     let mut writing: Option<JoinHandle<()>> = None;
     loop {
-        interval.tick().await;
-        ticks += 1;
+        tempo.fade();
         answer_overdue(&features);
         send_postponed_notices(&features.shared);
         features.integrity.check(&features.shared.store);
@@ -46,8 +44,10 @@ pub(crate) async fn run(features: Arc<Features>) {
             tracing::error!(%error, "writing the metadata tables panicked");
         }
         let retries =
-            ticks >= written_at + RETRY_TICKS && features.shared.tables.health().fault().is_some();
-        if writing.is_none() && (now.millis() >= offsets_due || retries) {
+            written_at.elapsed() >= RETRY && features.shared.tables.health().fault().is_some();
+// Rather before a rest than late.
+let early = i64::from(tempo.rests()) * REST.as_millis() as i64;
+        if writing.is_none() && (now.millis() + early >= offsets_due || retries) {
             let period = features
                 .shared
                 .settings
@@ -55,7 +55,7 @@ pub(crate) async fn run(features: Arc<Features>) {
                 .flush_consumer_offset_interval
                 .get();
             offsets_due = now.millis().saturating_add(period);
-            written_at = ticks;
+            written_at = Instant::now();
             let features = Arc::clone(&features);
             writing = Some(tokio::task::spawn_blocking(move || {
                 features.checkpoint();
@@ -67,11 +67,24 @@ pub(crate) async fn run(features: Arc<Features>) {
             let save = move || shared.tables.offsets().save_starts(now);
             writing = Some(tokio::task::spawn_blocking(save));
         }
-        if ticks.is_multiple_of(SLOW_TICKS) {
+        if Instant::now() >= slow_due {
+slow_due = (slow_due + SLOW).max(Instant::now() + SLOW / 2);
             expire(&features.shared);
             features.shared.stats.sample(now);
         }
+        if has_work_soon(&features) { tempo.stir(); }
+        tempo.tick(&mut ticked).await;
     }
+}
+
+/// Whether something may fall due during a rest.
+fn has_work_soon(features: &Features) -> bool {
+    let shared = &features.shared;
+    let soon = shared.now().millis() + REST.as_millis() as i64;
+    features.pulls.next_deadline().is_some_and(|at| at.millis() <= soon)
+        || shared.writes.parked.len() + shared.process.workers.queued() > 0
+        || shared.tables.offsets().has_new_start()
+        || shared.store.has_damage()
 }
 
 fn answer_overdue(features: &Arc<Features>) {
@@ -86,6 +99,7 @@ fn answer_overdue(features: &Arc<Features>) {
 fn send_postponed_notices(shared: &Shared) {
     let groups = shared.sessions.consumers().take_postponed();
     for group in groups {
+shared.process.tempo.stir();
         shared.notify_members(&group);
     }
 }

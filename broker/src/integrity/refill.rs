@@ -21,7 +21,7 @@ use rmq_store::{DamagedRange, MessageStore};
 use rmq_types::{Backoff, CommitLogOffset};
 use tokio::{
     task::spawn_blocking,
-    time::{Instant, sleep},
+    time::Instant,
 };
 
 use super::{
@@ -127,7 +127,7 @@ pub(super) async fn run(shared: &Arc<Shared>, replication: &Replication) {
                  them wait: start all members of the group, or set skipDamagedRecords=true"
             );
         }
-        sleep(retry.pause()).await;
+        rmq_net::next_tick(retry.pause()).await;
     }
 }
 

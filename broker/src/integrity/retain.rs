@@ -10,7 +10,7 @@ use rmq_replica::Shortage;
 use rmq_types::CommitLogOffset;
 use tokio::{
     task::spawn_blocking,
-    time::{Instant, sleep},
+    time::Instant,
 };
 
 use super::{peers, refill};
@@ -84,6 +84,6 @@ pub(super) async fn run(shared: &Arc<Shared>, replication: &Replication) {
             replication.beat.notify_one();
         }
         let rests = !deletes && verdict == Shortage::Delete && replication.is_master();
-        sleep(if rests { SEARCH_EVERY } else { LOOK_EVERY }).await;
+        rmq_net::next_tick(if rests { SEARCH_EVERY } else { LOOK_EVERY }).await;
     }
 }

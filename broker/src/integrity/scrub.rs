@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::{
     sync::Notify,
     task::spawn_blocking,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep_until, timeout_at},
 };
 
 use super::{Integrity, refill, repair};
@@ -154,9 +154,10 @@ pub(crate) async fn run(integrity: Arc<Integrity>) {
             integrity.shared.process.started_at.millis(),
             interval,
         );
-        let mut pause = IDLE;
+        let mut until = rmq_net::next_tick(IDLE).deadline();
         if rate > 0 && due && integrity.shared.store.max_offset().get() > 0 {
-            pause = background_step(&integrity, &mut progress, rate).await;
+            let pause = background_step(&integrity, &mut progress, rate).await;
+until = Instant::now() + pause;
             let ended = progress.next >= progress.until;
             // Passes that follow each other closely are not worth a write each.
             if saved_at.elapsed() >= SAVE_EVERY || (ended && interval >= START_DELAY_MILLIS) {
@@ -164,7 +165,7 @@ pub(crate) async fn run(integrity: Arc<Integrity>) {
                 save(&integrity, progress).await;
             }
         }
-        let _ = timeout(pause, scrub.wake.notified()).await;
+        let _ = timeout_at(until, scrub.wake.notified()).await;
     }
 }
 

@@ -143,6 +143,10 @@ impl<W> Holds<W> {
         ids.into_iter().filter_map(|id| self.remove(id)).collect()
     }
 
+    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
+        self.deadlines.first().map(|(at, _)| *at)
+    }
+
     /// Takes the waiters whose time is up.
     pub(crate) fn expire(&mut self, now: Timestamp) -> Vec<Waiter<W>> {
         let due: Vec<Id> = self

@@ -202,6 +202,10 @@ impl Pulls {
         self.answer(|holds| holds.expire(now));
     }
 
+    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
+        self.holds.lock().next_deadline()
+    }
+
     /// Drops every pull without a response.
     pub(crate) fn abandon(&self) {
         self.update(Holds::drain);

@@ -20,7 +20,6 @@ use rmq_requests::peer::SHARE_QUOTA_READS;
 use serde::{Deserialize, Serialize};
 use tokio::{
     task::JoinSet,
-    time::{MissedTickBehavior, interval},
 };
 
 use super::Quotas;
@@ -139,8 +138,7 @@ impl Replicas {
 /// The master's loop; ends when its task is cancelled.
 pub(super) async fn run(quotas: Weak<Quotas>) {
     let mut replicas = Replicas::default();
-    let mut ticks = interval(PERIOD);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = rmq_net::ticks(PERIOD);
     loop {
         let finished = tokio::select! {
             _ = ticks.tick() => None,

@@ -13,7 +13,7 @@ use rmq_protocol::{
     body::KvTable,
     remoting::{Command, request_code},
 };
-use tokio::{task::JoinSet, time::sleep};
+use tokio::task::JoinSet;
 
 use crate::shared::{Capability, Replication, Shared};
 
@@ -47,7 +47,7 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
                     publish(&shared, &missing);
                 }
             }
-            sleep(PAUSE).await;
+            rmq_net::next_tick(PAUSE).await;
         };
         let is_outdated = tokio::select! {
             () = collect => false,

@@ -30,7 +30,6 @@ use rmq_protocol::{
 use rmq_requests::peer::LIGHT_PAGE;
 use rmq_store::{MessageStore, ReadRequest, ReadStatus};
 use rmq_types::{CommitLogOffset, MasterEpoch};
-use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
     migration,
@@ -53,8 +52,6 @@ use crate::{
 pub(crate) use rebuild::check_tables;
 pub(crate) use replay::replay;
 
-/// How long offsets may be ahead of the log.
-const EVERY: Duration = Duration::from_millis(100);
 /// How often a master is asked that writes no changes: a Java broker, or one that follows a Java broker.
 const ASK_JAVA_EVERY: Duration = Duration::from_secs(3);
 /// Between two tries to get whole tables.
@@ -85,10 +82,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let Some(replication) = shared.role.member().cloned() else {
         return;
     };
-    let mut tick = interval(EVERY);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tick.tick().await;
+let mut ticked = Instant::now();
+loop {
+shared.process.tempo.tick(&mut ticked).await;
+        let is_settled = replication.admits() || replication.metadata.taking.try_lock().is_some_and(|it| it.whole_of == Some(replication.epoch()));
+        if !is_settled { shared.process.tempo.stir(); }
         if !replication.is_somebody() {
             continue;
         }
@@ -114,6 +112,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if let Err(error) = take_ends(&shared, &replication).await {
             tracing::debug!(%error, "cannot copy the end offsets of old queues from the master");
         }
+        let end = shared.store.max_queue_offset(&replication.metadata.topic, 0);
+        if !replication.is_master() && end.unwrap_or(0) == replication.metadata.taking.lock().next {
+            continue;
+        }
         let (shared, replication) = (Arc::clone(&shared), Arc::clone(&replication));
         // Both wait for the disk.
         let work = tokio::task::spawn_blocking(move || {
@@ -135,10 +137,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 
 /// The loop of a single broker with an archive; ends when its task is cancelled.
 pub(crate) async fn run_alone(shared: Arc<Shared>) {
-    let mut tick = interval(EVERY);
-    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tick.tick().await;
+let mut ticked = Instant::now();
+loop {
+shared.process.tempo.tick(&mut ticked).await;
         let shared = Arc::clone(&shared);
         let work = tokio::task::spawn_blocking(move || {
             replicate_progress(&shared);

@@ -13,13 +13,13 @@ use rmq_types::{
     BrokerId, MasterEpoch,
     member::{HistoryId, histories_differ},
 };
-use tokio::{task::JoinSet, time::sleep};
+use tokio::task::JoinSet;
 
 use super::requests::member;
 use crate::shared::{Answer, Call, Replication, Shared, role::Role, success};
 
 /// The master checks this many times per lease whether it needs its replicas' promises.
-const CHECKS_PER_LEASE: u64 = 10;
+const CHECKS_PER_LEASE: u64 = 12;
 /// A replica has this share of a lease to respond.
 const RESPONSES_PER_LEASE: u64 = 4;
 
@@ -27,10 +27,8 @@ const RESPONSES_PER_LEASE: u64 = 4;
 pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
     loop {
         let lease_millis = replication.state().lease_millis;
-        sleep(Duration::from_millis(
-            (lease_millis / CHECKS_PER_LEASE).max(10),
-        ))
-        .await;
+let millis = (lease_millis / CHECKS_PER_LEASE).max(10);
+rmq_net::next_tick(Duration::from_millis(millis)).await;
         ask_replicas(&shared, &replication).await;
     }
 }

@@ -8,7 +8,7 @@
 //! | this member's role, also during a migration | `role`, `capabilities`, `registrar` |
 //! | reading queues | `elsewhere`, `retention`, `damage`, `cold`, `filter`, `light`, `cursor` |
 //! | appending | `commit`, `copy`, `own_fields`, `new_messages` |
-//! | running the features | `subsystem`, `work`, `scheduler`, `pulse`, `tally` |
+//! | running the features | `subsystem`, `work`, `scheduler`, `tempo`, `pulse`, `tally` |
 //!
 //! Quotas, retention, light queues and migration have here only what other features must obey. Their handlers and
 //! background work are in their own folders.
@@ -50,6 +50,7 @@ pub(crate) mod session;
 mod subsystem;
 mod tables;
 mod tally;
+pub(crate) mod tempo;
 mod work;
 
 use std::sync::{Arc, OnceLock, Weak};
@@ -122,6 +123,7 @@ pub(crate) struct Process {
     pub started_at: Timestamp,
     /// Runs requests that may block.
     pub workers: Workers,
+    pub tempo: Arc<tempo::Tempo>,
     /// The features own the shared state, so the reference is weak.
     pub registry: OnceLock<Weak<Registry>>,
 }

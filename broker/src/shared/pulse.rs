@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// A loop that was silent this long is stuck: it beats ten times a second.
+/// A loop that was silent this long is stuck: it beats at least once a second.
 const SILENCE: Duration = Duration::from_secs(30);
 
 /// When the loop last came by.

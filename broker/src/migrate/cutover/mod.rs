@@ -54,7 +54,7 @@ use own::Offsets;
 use record::Record;
 
 /// How often a broker without a cut-over checks its role.
-const IDLE: Duration = Duration::from_millis(200);
+const IDLE: Duration = Duration::from_millis(250);
 const WISHES_MAX: usize = 8;
 
 /// What a tool asks for.
@@ -130,7 +130,8 @@ impl CutOvers {
                 self.lead(record, &mut inbox).await;
                 *self.live.lock() = Live::default();
             }
-            if let Ok(Some((_, reply))) = tokio::time::timeout(IDLE, inbox.recv()).await {
+let until = rmq_net::next_tick(IDLE).deadline();
+            if let Ok(Some((_, reply))) = tokio::time::timeout_at(until, inbox.recv()).await {
                 let _ = reply.send(Err(not_yet("this broker is not its group's master")));
             }
         }

@@ -27,7 +27,7 @@ pub(crate) async fn run(follower: Arc<Follower>) {
     while role.is_migrating() || role.is_member() {
         let term = role.term();
         if !role.is_migrating() {
-            sleep(RETRY).await;
+            rmq_net::next_tick(RETRY).await;
         } else if !follower.is_leading() {
             sleep(TICK).await;
         } else if follower.stage() == Stage::Following {

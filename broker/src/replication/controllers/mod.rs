@@ -16,7 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rmq_net::{CallError, Client, ClientOptions, Connection, Service};
+use rmq_net::{CallError, Client, ClientOptions, Connection, Service, ticks};
 use rmq_protocol::{
     body::{BrokerReplicasInfo, SyncStateSet},
     header::{
@@ -25,10 +25,7 @@ use rmq_protocol::{
     remoting::{Command, request_code, response_code},
 };
 use rmq_types::{BrokerId, MasterEpoch, SyncStateSetEpoch, member::Directive};
-use tokio::{
-    task::JoinSet,
-    time::{MissedTickBehavior, interval},
-};
+use tokio::task::JoinSet;
 
 use crate::shared::{
     Replication, Shared,
@@ -154,22 +151,18 @@ impl Loop {
     async fn stay(&mut self) {
         self.forgotten = false;
         let options = &self.replication.options;
-        let ticks = |every| {
-            let mut ticks = interval(every);
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            ticks
-        };
+        // The brokers beat together, so one round among the controllers confirms many.
         let mut beat = ticks(options.beat_every);
         let mut members = ticks(options.members_every);
         let mut lookup = ticks(options.lookup_every);
         let replication = Arc::clone(&self.replication);
+self.beat();
+self.ask_members();
+lookup.reset_immediately();
         while !self.forgotten {
             tokio::select! {
                 _ = beat.tick() => self.beat(),
-                () = replication.beat.notified() => {
-                    self.beat();
-                    beat.reset();
-                }
+                () = replication.beat.notified() => self.beat(),
                 _ = members.tick() => self.ask_members(),
                 () = replication.ask_members.notified() => self.ask_members(),
                 () = replication.proposed.notified() => self.propose(),
@@ -301,6 +294,7 @@ impl Loop {
                     // A master that serves is adopted when it registers, which spares the group an election.
                     self.forgotten |= self.replication.claim().serving.is_some();
                 }
+if heard.view.epoch != self.replication.epoch() { self.shared.process.tempo.stir(); }
                 let released = self.replication.released(&heard);
                 self.replication.heard(&self.shared, heard);
                 self.replication.release(&self.shared);

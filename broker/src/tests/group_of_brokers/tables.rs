@@ -342,3 +342,17 @@ async fn the_successor_of_a_lost_java_master_restores_a_topic_that_it_had_not_co
     assert!(group.brokers[1].shared().tables.topics().contains("Young"));
     group.has_all(1, "Young", 0..3).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_idle_group_comes_to_rest_and_a_commit_wakes_both_members() {
+    let group = pair("").await;
+    let rests = |index: usize| group.brokers[index].shared().process.tempo.rests();
+    for offset in [1, 2] {
+        ok(group.brokers[0].send_to(("T", 0), "body", &[]).await);
+        eventually("both rest", async || rests(0) && rests(1)).await;
+        let commit = [("consumerGroup", "G"), ("topic", "T"), ("queueId", "0"), ("commitOffset", &offset.to_string())];
+        ok(group.brokers[0].ask_with(code::UPDATE_CONSUMER_OFFSET, &commit).await);
+        eventually("the log wakes the replica", async || !rests(1)).await;
+        replica_learns(&group, offset).await;
+    }
+}

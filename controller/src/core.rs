@@ -76,7 +76,7 @@ impl Core {
             others: Others::default(),
             releases: Releases::default(),
             due: Notify::new(),
-news: Notify::new(),
+            news: Notify::new(),
             clock,
             started: Instant::now(),
             lead: Mutex::default(),

@@ -39,15 +39,15 @@ pub(crate) async fn run(core: Arc<Core>) {
             sleep(TICK).await;
         };
         tokio::select! {
-            changed = leaderships.changed() => {
-                if changed.is_err() {
-                    return;
-                }
-            }
-() = tick => {}
-() = core.due.notified() => {}
-}
-}
+                    changed = leaderships.changed() => {
+                        if changed.is_err() {
+                            return;
+                        }
+                    }
+        () = tick => {}
+        () = core.due.notified() => {}
+        }
+    }
 }
 
 /// Asks the detector what is due.

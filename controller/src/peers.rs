@@ -69,10 +69,10 @@ impl Others {
 
 /// Asks the others every second; runs until it is dropped.
 pub(crate) async fn run(core: Arc<Core>) {
-let mut ticks = rmq_net::ticks(ASK_EVERY);
-loop {
-ask_all(&core).await;
-ticks.tick().await;
+    let mut ticks = rmq_net::ticks(ASK_EVERY);
+    loop {
+        ask_all(&core).await;
+        ticks.tick().await;
     }
 }
 

@@ -22,7 +22,7 @@ use crate::{
     shared::{
         Replication, Subsystem as _,
         commit::{answer_parked, refuse_parked},
-tempo::Tempo,
+        tempo::Tempo,
     },
 };
 
@@ -65,7 +65,7 @@ impl Arrivals {
 
 impl StoreListener for Arrivals {
     fn arrived(&self, topic: &str, queue_id: u32, arrivals: &[Arrival]) {
-self.tempo.stir();
+        self.tempo.stir();
         if topic == system::SCHEDULE_TOPIC {
             if let Some(features) = self.features() {
                 features.delays.wake();

@@ -197,7 +197,7 @@ fn assemble(
             clock,
             started_at: now,
             workers: Workers::new(tokio::runtime::Handle::current(), container_memory()),
-tempo: Arc::clone(&arrivals.tempo),
+            tempo: Arc::clone(&arrivals.tempo),
             registry: OnceLock::new(),
         },
         role: RoleState::new(replication, own_changes, migration, gate),

@@ -24,9 +24,9 @@ const OWN_PAGE_BYTES: usize = 1 << 20;
 
 /// The loop; ends when its task is cancelled.
 pub(crate) async fn run(features: Arc<Features>) {
-let tempo = &features.shared.process.tempo;
-tempo.stir();
-let (mut ticked, mut slow_due) = (Instant::now(), Instant::now() + SLOW);
+    let tempo = &features.shared.process.tempo;
+    tempo.stir();
+    let (mut ticked, mut slow_due) = (Instant::now(), Instant::now() + SLOW);
     let mut offsets_due = 0i64;
     let mut written_at = Instant::now();
     // Beside the loop: a disk that hangs keeps nobody waiting, and is no reason to end the process.
@@ -45,8 +45,8 @@ let (mut ticked, mut slow_due) = (Instant::now(), Instant::now() + SLOW);
         }
         let retries =
             written_at.elapsed() >= RETRY && features.shared.tables.health().fault().is_some();
-// Rather before a rest than late.
-let early = i64::from(tempo.rests()) * REST.as_millis() as i64;
+        // Rather before a rest than late.
+        let early = i64::from(tempo.rests()) * REST.as_millis() as i64;
         if writing.is_none() && (now.millis() + early >= offsets_due || retries) {
             let period = features
                 .shared
@@ -68,11 +68,13 @@ let early = i64::from(tempo.rests()) * REST.as_millis() as i64;
             writing = Some(tokio::task::spawn_blocking(save));
         }
         if Instant::now() >= slow_due {
-slow_due = (slow_due + SLOW).max(Instant::now() + SLOW / 2);
+            slow_due = (slow_due + SLOW).max(Instant::now() + SLOW / 2);
             expire(&features.shared);
             features.shared.stats.sample(now);
         }
-        if has_work_soon(&features) { tempo.stir(); }
+        if has_work_soon(&features) {
+            tempo.stir();
+        }
         tempo.tick(&mut ticked).await;
     }
 }
@@ -81,7 +83,10 @@ slow_due = (slow_due + SLOW).max(Instant::now() + SLOW / 2);
 fn has_work_soon(features: &Features) -> bool {
     let shared = &features.shared;
     let soon = shared.now().millis() + REST.as_millis() as i64;
-    features.pulls.next_deadline().is_some_and(|at| at.millis() <= soon)
+    features
+        .pulls
+        .next_deadline()
+        .is_some_and(|at| at.millis() <= soon)
         || shared.writes.parked.len() + shared.process.workers.queued() > 0
         || shared.tables.offsets().has_new_start()
         || shared.store.has_damage()
@@ -99,7 +104,7 @@ fn answer_overdue(features: &Arc<Features>) {
 fn send_postponed_notices(shared: &Shared) {
     let groups = shared.sessions.consumers().take_postponed();
     for group in groups {
-shared.process.tempo.stir();
+        shared.process.tempo.stir();
         shared.notify_members(&group);
     }
 }

@@ -19,10 +19,7 @@ use rmq_protocol::{
 };
 use rmq_store::{DamagedRange, MessageStore};
 use rmq_types::{Backoff, CommitLogOffset};
-use tokio::{
-    task::spawn_blocking,
-    time::Instant,
-};
+use tokio::{task::spawn_blocking, time::Instant};
 
 use super::{
     peers,

@@ -8,10 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use rmq_replica::Shortage;
 use rmq_types::CommitLogOffset;
-use tokio::{
-    task::spawn_blocking,
-    time::Instant,
-};
+use tokio::{task::spawn_blocking, time::Instant};
 
 use super::{peers, refill};
 use crate::{

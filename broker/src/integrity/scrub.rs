@@ -157,7 +157,7 @@ pub(crate) async fn run(integrity: Arc<Integrity>) {
         let mut until = rmq_net::next_tick(IDLE).deadline();
         if rate > 0 && due && integrity.shared.store.max_offset().get() > 0 {
             let pause = background_step(&integrity, &mut progress, rate).await;
-until = Instant::now() + pause;
+            until = Instant::now() + pause;
             let ended = progress.next >= progress.until;
             // Passes that follow each other closely are not worth a write each.
             if saved_at.elapsed() >= SAVE_EVERY || (ended && interval >= START_DELAY_MILLIS) {

@@ -96,7 +96,7 @@ pub(super) fn locked<R>(
     if let Some(offset) = last.into_iter().next() {
         commit(&pops.shared.tables, cell, offset);
     }
-pops.shared.process.tempo.stir();
+    pops.shared.process.tempo.stir();
     keep(pops, cell, &mut state, now);
     if pops.shared.role.change_log().is_some() {
         pops.group_marks.note(cell, &mut state);

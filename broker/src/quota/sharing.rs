@@ -18,9 +18,7 @@ use rmq_protocol::{
 };
 use rmq_requests::peer::SHARE_QUOTA_READS;
 use serde::{Deserialize, Serialize};
-use tokio::{
-    task::JoinSet,
-};
+use tokio::task::JoinSet;
 
 use super::Quotas;
 use crate::shared::{Answer, Call, Failure, Shared, limits::Share, success};

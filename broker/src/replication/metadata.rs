@@ -82,11 +82,18 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let Some(replication) = shared.role.member().cloned() else {
         return;
     };
-let mut ticked = Instant::now();
-loop {
-shared.process.tempo.tick(&mut ticked).await;
-        let is_settled = replication.admits() || replication.metadata.taking.try_lock().is_some_and(|it| it.whole_of == Some(replication.epoch()));
-        if !is_settled { shared.process.tempo.stir(); }
+    let mut ticked = Instant::now();
+    loop {
+        shared.process.tempo.tick(&mut ticked).await;
+        let is_settled = replication.admits()
+            || replication
+                .metadata
+                .taking
+                .try_lock()
+                .is_some_and(|it| it.whole_of == Some(replication.epoch()));
+        if !is_settled {
+            shared.process.tempo.stir();
+        }
         if !replication.is_somebody() {
             continue;
         }
@@ -112,7 +119,9 @@ shared.process.tempo.tick(&mut ticked).await;
         if let Err(error) = take_ends(&shared, &replication).await {
             tracing::debug!(%error, "cannot copy the end offsets of old queues from the master");
         }
-        let end = shared.store.max_queue_offset(&replication.metadata.topic, 0);
+        let end = shared
+            .store
+            .max_queue_offset(&replication.metadata.topic, 0);
         if !replication.is_master() && end.unwrap_or(0) == replication.metadata.taking.lock().next {
             continue;
         }
@@ -137,9 +146,9 @@ shared.process.tempo.tick(&mut ticked).await;
 
 /// The loop of a single broker with an archive; ends when its task is cancelled.
 pub(crate) async fn run_alone(shared: Arc<Shared>) {
-let mut ticked = Instant::now();
-loop {
-shared.process.tempo.tick(&mut ticked).await;
+    let mut ticked = Instant::now();
+    loop {
+        shared.process.tempo.tick(&mut ticked).await;
         let shared = Arc::clone(&shared);
         let work = tokio::task::spawn_blocking(move || {
             replicate_progress(&shared);

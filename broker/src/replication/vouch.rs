@@ -27,8 +27,8 @@ const RESPONSES_PER_LEASE: u64 = 4;
 pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
     loop {
         let lease_millis = replication.state().lease_millis;
-let millis = (lease_millis / CHECKS_PER_LEASE).max(10);
-rmq_net::next_tick(Duration::from_millis(millis)).await;
+        let millis = (lease_millis / CHECKS_PER_LEASE).max(10);
+        rmq_net::next_tick(Duration::from_millis(millis)).await;
         ask_replicas(&shared, &replication).await;
     }
 }

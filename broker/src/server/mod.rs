@@ -52,7 +52,7 @@ impl Server {
 
     /// Keeps fences out while requests are admitted and served. A broker without replicas has none.
     fn enter(&self) -> Option<RwLockReadGuard<'_, ()>> {
-self.features.shared.process.tempo.stir();
+        self.features.shared.process.tempo.stir();
         let is_member = self.features.shared.role.is_member();
         is_member.then(|| self.features.shared.role.gate().enter())
     }
@@ -269,7 +269,7 @@ impl Service for Server {
     }
 
     fn closed(&self, conn: &Arc<Connection>) {
-self.features.shared.process.tempo.stir();
+        self.features.shared.process.tempo.stir();
         self.features.shared.forget_connection(conn.id().0);
     }
 }

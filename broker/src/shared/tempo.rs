@@ -32,7 +32,9 @@ impl Tempo {
 
     /// Counts a tick. Only one loop calls this.
     pub(crate) fn fade(&self) {
-        let _ = self.quick_ticks.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1));
+        let _ = self
+            .quick_ticks
+            .fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1));
     }
 
     pub(crate) fn rests(&self) -> bool {
@@ -44,7 +46,11 @@ impl Tempo {
         let stirred = self.stirred.notified();
         // During long work, a stir may have come and faded.
         let rests = self.rests() && last.elapsed() < 3 * TICK;
-        if !rests || timeout_at(next_tick(REST).deadline(), stirred).await.is_ok() {
+        if !rests
+            || timeout_at(next_tick(REST).deadline(), stirred)
+                .await
+                .is_ok()
+        {
             next_tick(TICK).await;
         }
         *last = Instant::now();
@@ -59,7 +65,7 @@ mod tests {
     async fn a_stir_ends_the_rest_of_every_loop_within_a_tick() {
         let (tempo, began) = (Tempo::default(), tokio::time::Instant::now());
         let tick = async || tempo.tick(&mut Instant::now()).await;
-tokio::join!(tick(), tick(), async { tempo.stir() });
+        tokio::join!(tick(), tick(), async { tempo.stir() });
         assert!(began.elapsed() < 2 * TICK);
         for _ in 0..QUICK_TICKS {
             assert!(!tempo.rests());

@@ -99,10 +99,10 @@ pub(crate) struct Core {
     pub(crate) queues_durable: AtomicU64,
     /// The file after the last one, made ahead.
     pub(crate) next: Mutex<Option<Arc<Segment>>>,
-pub(crate) preparer: Bell,
-pub(crate) flusher: Bell,
-pub(crate) checksummer: Bell,
-pub(crate) indexer: Bell,
+    pub(crate) preparer: Bell,
+    pub(crate) flusher: Bell,
+    pub(crate) checksummer: Bell,
+    pub(crate) indexer: Bell,
     /// Percent in use of the fuller disk, the folder's or the log's, as last seen.
     pub(crate) disk_used: AtomicU8,
     /// The same of the log's disk alone.
@@ -171,10 +171,10 @@ impl Core {
             durable: AtomicU64::new(parts.log_end),
             queues_durable: AtomicU64::new(parts.queues_durable),
             next: Mutex::new(None),
-preparer: Bell::default(),
-flusher: Bell::default(),
-checksummer: Bell::default(),
-indexer: Bell::default(),
+            preparer: Bell::default(),
+            flusher: Bell::default(),
+            checksummer: Bell::default(),
+            indexer: Bell::default(),
             disk_used: AtomicU8::new(0),
             log_disk_used: AtomicU8::new(0),
             flushing: Mutex::new(Vec::new()),
@@ -284,18 +284,25 @@ indexer: Bell::default(),
     /// After a round of appends that ended at `end`.
     pub(crate) fn appended(&self, end: u64) {
         self.listener.appended(CommitLogOffset::new(end));
-fence(Ordering::SeqCst);
-for bell in self.bells() { bell.reached(end); }
-}
+        fence(Ordering::SeqCst);
+        for bell in self.bells() {
+            bell.reached(end);
+        }
+    }
 
-/// After a cut: the threads wait for offsets of the log as it was.
+    /// After a cut: the threads wait for offsets of the log as it was.
     pub(crate) fn wake_threads(&self) {
         self.bells().into_iter().for_each(Bell::ring);
     }
 
     fn bells(&self) -> [&Bell; 4] {
-[&self.flusher, &self.preparer, &self.checksummer, &self.indexer]
-}
+        [
+            &self.flusher,
+            &self.preparer,
+            &self.checksummer,
+            &self.indexer,
+        ]
+    }
 
     /// Adds the file that follows the last one, made ahead or made now, to the chain. The lock is held
     /// throughout, so that the preparer cannot make the same file at the same time.

@@ -331,7 +331,7 @@ fn begin_file(core: &Core, checkpoint: &mut Checkpoint, start: u64) -> io::Resul
     core.queues_durable.store(start, Ordering::Release);
     core.durable.store(start, Ordering::Release);
     core.log_end.store(start, Ordering::Release);
-core.wake_threads();
+    core.wake_threads();
     core.received.store(start, Ordering::Release);
     Ok(())
 }

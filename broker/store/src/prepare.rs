@@ -59,7 +59,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
             check_disk(core);
             disk_seen = Instant::now();
         }
-let end = core.end();
+        let end = core.end();
         let ahead = pace.ahead(end, Instant::now(), core.options.prepare_bytes);
         if let Err(error) = prepare(core, end, ahead) {
             if storage::is_full(&error) {
@@ -77,12 +77,12 @@ let end = core.end();
             tracing::info!("disk space is available again; accepting new messages");
         }
         released.advance(core);
-    let top_up = match core.options.flush {
-        FlushMode::Async { .. } => TOP_UP,
-        FlushMode::Sync => SETTLE_STEP,
-    };
-    let again = end + top_up.min(ahead / 2).max(1);
-    core.preparer.wait(&core.log_end, again, REST);
+        let top_up = match core.options.flush {
+            FlushMode::Async { .. } => TOP_UP,
+            FlushMode::Sync => SETTLE_STEP,
+        };
+        let again = end + top_up.min(ahead / 2).max(1);
+        core.preparer.wait(&core.log_end, again, REST);
     }
 }
 
@@ -95,8 +95,7 @@ fn prepare(core: &Core, end: u64, ahead: u64) -> io::Result<()> {
     // A log that is hardly used, as on a laptop, is not worth megabytes of memory.
     let pages = from + ahead.min(SETTLE_STEP.saturating_add(end.saturating_mul(8)));
     // Whole steps, each of which the page cache keeps as one block.
-    let pages =
-        pages.next_multiple_of(PREPARE_STEP.min(core.options.prepare_bytes.max(1)));
+    let pages = pages.next_multiple_of(PREPARE_STEP.min(core.options.prepare_bytes.max(1)));
     let space = from + ahead * SPACE_AHEAD;
     // In large pieces, however little is topped up: each is an entry of the file system's journal.
     let space = space - space % core.options.prepare_bytes.max(1);

@@ -175,7 +175,7 @@ fn flush_loop(core: &Core, stop: &Stop) {
         FlushMode::Async { .. } => flush_behind(core, stop),
         FlushMode::Sync => {
             while !stop.is_set() {
-await_unflushed(core, stop);
+                await_unflushed(core, stop);
                 if core.flush_log().is_err() && stop.wait(Duration::from_secs(1)) {
                     break;
                 }
@@ -198,7 +198,7 @@ fn await_unflushed(core: &Core, stop: &Stop) {
 fn flush_behind(core: &Core, stop: &Stop) {
     let mut since = None;
     loop {
-await_unflushed(core, stop);
+        await_unflushed(core, stop);
         let interval = core.tuned.get().flush_interval;
         let step = (interval / FLUSH_STEPS).max(FLUSH_STEP_MIN).min(interval);
         let part = (step / FLUSH_STEP_PARTS).max(FLUSH_STEP_MIN).min(step);
@@ -206,7 +206,7 @@ await_unflushed(core, stop);
             return;
         }
         let end = core.end();
-if core.durable.load(Ordering::Acquire) >= end {
+        if core.durable.load(Ordering::Acquire) >= end {
             since = None;
             continue;
         }
@@ -219,7 +219,8 @@ if core.durable.load(Ordering::Acquire) >= end {
             since = None;
         } else {
             let left = interval.saturating_sub(at.elapsed() + step + part);
-            core.flusher.wait(&core.log_end, behind + FOLIO_MAX, left.min(REST));
+            core.flusher
+                .wait(&core.log_end, behind + FOLIO_MAX, left.min(REST));
         }
     }
 }

@@ -46,8 +46,9 @@ struct Cli {
     command: Command,
 }
 
-#[derive(Debug, Subcommand)]
-enum Command {
+// A parser of their own, because building that of all the tools would cost each server megabytes.
+#[derive(Debug, Parser)]
+enum Server {
     /// Run a whole cluster on this host from a RocketMQCluster manifest
     Up(up::UpArgs),
     /// Run a NameServer
@@ -60,6 +61,12 @@ enum Command {
     Proxy(proxy::ProxyArgs),
     /// Run the web console for a cluster
     Console(Box<console::ConsoleArgs>),
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    #[command(flatten)]
+    Server(Box<Server>),
     /// Run the Kubernetes operator
     Operator(operator::OperatorArgs),
     /// Inspect and manage a running cluster: topics, consumer groups and messages
@@ -85,7 +92,7 @@ enum Command {
 
 fn main() -> ExitCode {
     rmq_broker::use_built_in_name_services();
-    // The allocator asks for huge pages, and whoever first touches one waits milliseconds until it is
+    // A kernel may hand out huge pages, and whoever first touches one waits milliseconds until it is
     // zeroed: an io thread among them. A kernel without them has nothing to refuse.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
@@ -98,13 +105,19 @@ fn main() -> ExitCode {
     }
     rmq_net::dial::configure_from_environment();
     let arguments = role::java_options::translate(std::env::args_os().collect());
-    let result = match Cli::parse_from(arguments).command {
-        Command::Up(args) => up::run(&args),
-        Command::Namesrv(args) => namesrv::run(&args),
-        Command::Broker(args) => broker::run(&args),
-        Command::Controller(args) => controller::run(&args),
-        Command::Proxy(args) => proxy::run(&args),
-        Command::Console(args) => console::run(&args),
+    let command = match Server::try_parse_from(&arguments) {
+        Ok(server) => Command::Server(Box::new(server)),
+        Err(_) => Cli::parse_from(arguments).command,
+    };
+    let result = match command {
+        Command::Server(server) => match *server {
+            Server::Up(args) => up::run(&args),
+            Server::Namesrv(args) => namesrv::run(&args),
+            Server::Broker(args) => broker::run(&args),
+            Server::Controller(args) => controller::run(&args),
+            Server::Proxy(args) => proxy::run(&args),
+            Server::Console(args) => console::run(&args),
+        },
         Command::Operator(args) => operator::run(args),
         Command::Admin(args) => admin::run(args),
         Command::Archive(args) => archive::run(&args),

@@ -130,7 +130,7 @@ impl CutOvers {
                 self.lead(record, &mut inbox).await;
                 *self.live.lock() = Live::default();
             }
-let until = rmq_net::next_tick(IDLE).deadline();
+            let until = rmq_net::next_tick(IDLE).deadline();
             if let Ok(Some((_, reply))) = tokio::time::timeout_at(until, inbox.recv()).await {
                 let _ = reply.send(Err(not_yet("this broker is not its group's master")));
             }

@@ -156,9 +156,9 @@ impl Loop {
         let mut members = ticks(options.members_every);
         let mut lookup = ticks(options.lookup_every);
         let replication = Arc::clone(&self.replication);
-self.beat();
-self.ask_members();
-lookup.reset_immediately();
+        self.beat();
+        self.ask_members();
+        lookup.reset_immediately();
         while !self.forgotten {
             tokio::select! {
                 _ = beat.tick() => self.beat(),
@@ -294,7 +294,9 @@ lookup.reset_immediately();
                     // A master that serves is adopted when it registers, which spares the group an election.
                     self.forgotten |= self.replication.claim().serving.is_some();
                 }
-if heard.view.epoch != self.replication.epoch() { self.shared.process.tempo.stir(); }
+                if heard.view.epoch != self.replication.epoch() {
+                    self.shared.process.tempo.stir();
+                }
                 let released = self.replication.released(&heard);
                 self.replication.heard(&self.shared, heard);
                 self.replication.release(&self.shared);

@@ -350,8 +350,15 @@ async fn an_idle_group_comes_to_rest_and_a_commit_wakes_both_members() {
     for offset in [1, 2] {
         ok(group.brokers[0].send_to(("T", 0), "body", &[]).await);
         eventually("both rest", async || rests(0) && rests(1)).await;
-        let commit = [("consumerGroup", "G"), ("topic", "T"), ("queueId", "0"), ("commitOffset", &offset.to_string())];
-        ok(group.brokers[0].ask_with(code::UPDATE_CONSUMER_OFFSET, &commit).await);
+        let commit = [
+            ("consumerGroup", "G"),
+            ("topic", "T"),
+            ("queueId", "0"),
+            ("commitOffset", &offset.to_string()),
+        ];
+        ok(group.brokers[0]
+            .ask_with(code::UPDATE_CONSUMER_OFFSET, &commit)
+            .await);
         eventually("the log wakes the replica", async || !rests(1)).await;
         replica_learns(&group, offset).await;
     }

@@ -604,7 +604,9 @@ fn the_leader_may_rest_only_while_no_master_can_be_lost() {
     assert_eq!(leader.tick(1000), []);
     assert!(is_calm(&leader, 6000));
     assert!(!is_calm(&leader, 6001));
-    leader.detector.closed(at(1100), &leader.state, ConnectionId(1));
+    leader
+        .detector
+        .closed(at(1100), &leader.state, ConnectionId(1));
     assert!(!is_calm(&leader, 1100));
     leader.hear_all(1500);
     assert!(is_calm(&leader, 6500));

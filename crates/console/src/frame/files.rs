@@ -9,6 +9,7 @@ use std::{
 
 const BUILT_IN: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
+#[derive(Clone)]
 pub(super) struct Files {
     texts: BTreeMap<&'static str, Cow<'static, str>>,
     /// Part of every asset's address, so that browsers may cache assets for good.

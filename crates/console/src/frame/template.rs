@@ -64,11 +64,12 @@ impl Templates {
             "assets",
             context! { names => assets, version => files.version.clone() },
         );
-        for (name, text) in files.under("templates/") {
-            engine
-                .add_template_owned(name, text.to_owned())
-                .map_err(Error::internal)?;
-        }
+        // Compiled on first use: many a console is never opened.
+        let sources = files.clone();
+        engine.set_loader(move |wanted| {
+            let found = sources.under("templates/").find(|it| it.0 == wanted);
+            Ok(found.map(|(_, text)| text.to_owned()))
+        });
         let mut chinese = HashMap::new();
         for (name, text) in files.under("locales/zh/") {
             let texts: HashMap<String, String> = serde_json::from_str(text)
@@ -327,6 +328,15 @@ mod tests {
 
     use super::*;
     use crate::frame::{App, input::Input};
+
+    #[test]
+    fn every_template_compiles() {
+        let files = Files::load();
+        let templates = Templates::new(&files).unwrap();
+        for (name, _) in files.under("templates/") {
+            assert_eq!(templates.engine.get_template(name).unwrap().name(), name);
+        }
+    }
 
     #[test]
     fn every_text_of_a_template_has_a_chinese_translation() {

@@ -10,25 +10,25 @@ use std::process::Command;
 
 /// A user's name and password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Login {
-    pub(crate) user: &'static str,
-    pub(crate) password: &'static str,
+pub struct Login {
+    pub user: &'static str,
+    pub password: &'static str,
 }
 
 /// A Super user.
-pub(crate) const ROOT: Login = Login {
+pub const ROOT: Login = Login {
     user: "root",
     password: "password-of-root",
 };
 /// A normal user.
-pub(crate) const APPLICATION: Login = Login {
+pub const APPLICATION: Login = Login {
     user: "application",
     password: "password-of-application",
 };
 
 impl Login {
     /// The binary under test, signing as this user.
-    pub(crate) fn rocketmq(self) -> anyhow::Result<Command> {
+    pub fn rocketmq(self) -> anyhow::Result<Command> {
         let mut command = Command::new(program()?);
         command
             .env("ROCKETMQ_ACCESS_KEY", self.user)
@@ -37,7 +37,7 @@ impl Login {
     }
 
     /// Runs `rocketmq admin` with the words of `line`, and returns its output.
-    pub(crate) fn admin(self, line: &str) -> anyhow::Result<String> {
+    pub fn admin(self, line: &str) -> anyhow::Result<String> {
         output(
             self.rocketmq()?
                 .args(["admin", "--timeout=30"])
@@ -46,7 +46,7 @@ impl Login {
     }
 
     /// Creates this user on one broker, with these actions on these resources.
-    pub(crate) fn create(self, broker: &str, resources: &str, actions: &str) -> anyhow::Result<()> {
+    pub fn create(self, broker: &str, resources: &str, actions: &str) -> anyhow::Result<()> {
         let file = tempfile::NamedTempFile::new()?;
         std::fs::write(&file, self.password)?;
         let (user, path) = (self.user, file.path().display());
@@ -59,7 +59,7 @@ impl Login {
         .map(drop)
     }
 
-    pub(crate) fn security(self) -> ClientSecurity {
+    pub fn security(self) -> ClientSecurity {
         ClientSecurity {
             tls: None,
             credentials: Some(rmq_auth::Credentials::new(self.user, self.password)),
@@ -67,13 +67,13 @@ impl Login {
     }
 
     /// As `innerClientAuthenticationCredentials` and `adminCredentialsFile` spell it.
-    pub(crate) fn json(self) -> String {
+    pub fn json(self) -> String {
         json!({ "accessKey": self.user, "secretKey": self.password }).to_string()
     }
 }
 
 /// Lines of `broker.conf` that enforce ACL 2.0 on Java's broker and on ours, with [`ROOT`] as the first user.
-pub(crate) fn broker_keys(folder: &Path) -> anyhow::Result<Vec<(&'static str, String)>> {
+pub fn broker_keys(folder: &Path) -> anyhow::Result<Vec<(&'static str, String)>> {
     const PACKAGE: &str = "org.apache.rocketmq.auth";
     let key_file = folder.join("users.key");
     std::fs::write(&key_file, "a-key-for-tests-with-at-least-32-characters\n")?;

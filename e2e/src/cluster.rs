@@ -46,7 +46,7 @@ impl Cluster {
 
     /// Runs `up` of this binary in a folder that may hold the data of an earlier run. A start that
     /// fails keeps the folder.
-    pub(crate) fn up_in(
+    pub fn up_in(
         data: tempfile::TempDir,
         binary: &Path,
         manifest: &Path,
@@ -259,7 +259,7 @@ pub(crate) fn signal(process: u32, signal: Signal) -> anyhow::Result<()> {
 }
 
 /// The binary under test: `ROCKETMQ_BIN`, else the release build, else the debug build.
-pub(crate) fn program() -> anyhow::Result<PathBuf> {
+pub fn program() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("ROCKETMQ_BIN") {
         let path = PathBuf::from(path);
         anyhow::ensure!(
@@ -279,7 +279,7 @@ pub(crate) fn program() -> anyhow::Result<PathBuf> {
 }
 
 /// The folder of the workspace.
-pub(crate) fn project_root() -> PathBuf {
+pub fn project_root() -> PathBuf {
     let own = Path::new(env!("CARGO_MANIFEST_DIR"));
     own.parent().unwrap_or(own).to_owned()
 }

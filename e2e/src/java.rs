@@ -20,7 +20,7 @@ const CLUSTER: &str = "JavaCluster";
 const BROKER: &str = "java-a";
 
 /// For tests: small, and without the second compiler, which would cost more than it saves.
-pub(crate) const SHORT_LIVED: &[&str] = &[
+pub const SHORT_LIVED: &[&str] = &[
     "-Xms64m",
     "-Xmx768m",
     "-XX:+UseSerialGC",
@@ -29,7 +29,7 @@ pub(crate) const SHORT_LIVED: &[&str] = &[
     "-Dtls.server.mode=disabled",
 ];
 /// For measurements: as a server is run.
-pub(crate) const AS_A_SERVER: &[&str] = &["-server", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC"];
+pub const AS_A_SERVER: &[&str] = &["-server", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC"];
 
 /// The compiled Java project of `e2e/clients/java`.
 #[derive(Clone, Debug)]
@@ -45,12 +45,12 @@ impl JavaTools {
     }
 
     /// The same with the gateway, and with what a server needs to show what it can do.
-    pub(crate) fn prepare_for_measurements() -> anyhow::Result<Self> {
+    pub fn prepare_for_measurements() -> anyhow::Result<Self> {
         Ok(Self::prepare_with_proxy()?.for_servers())
     }
 
     /// As [`JavaTools::prepare`], with Java's proxy on the class path.
-    pub(crate) fn prepare_with_proxy() -> anyhow::Result<Self> {
+    pub fn prepare_with_proxy() -> anyhow::Result<Self> {
         Self::prepare_with(&["-Pgateway"])
     }
 
@@ -74,13 +74,7 @@ impl JavaTools {
     }
 
     /// `java … MAIN ARGUMENTS`: any of the official programs.
-    pub(crate) fn program(
-        &self,
-        home: &Path,
-        log_name: &str,
-        main: &str,
-        arguments: &[&str],
-    ) -> Command {
+    pub fn program(&self, home: &Path, log_name: &str, main: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new("java");
         command
             .args(self.machine)
@@ -90,7 +84,7 @@ impl JavaTools {
     }
 
     /// What follows the options of the JVM in [`Self::program`].
-    pub(crate) fn arguments(&self, home: &Path, log_name: &str, main: &str) -> [String; 6] {
+    pub fn arguments(&self, home: &Path, log_name: &str, main: &str) -> [String; 6] {
         [
             format!("-Duser.home={}", home.display()),
             format!("-Drocketmq.home.dir={}", home.display()),
@@ -130,10 +124,7 @@ impl JavaServer {
     }
 
     /// As [`JavaServer::start`], with these lines of `broker.conf`.
-    pub(crate) fn start_with(
-        tools: &JavaTools,
-        settings: &[(&str, String)],
-    ) -> anyhow::Result<Self> {
+    pub fn start_with(tools: &JavaTools, settings: &[(&str, String)]) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir().context("no temporary folder")?;
         let (process, name_server) = start_name_server(tools, folder.path())?;
         let port = ports::free()?;
@@ -177,7 +168,7 @@ impl JavaServer {
 
     /// Address of the gateway for 5.x clients, which is started when it is first asked for. The tools
     /// must be those for measurements.
-    pub(crate) fn gateway(&mut self) -> anyhow::Result<String> {
+    pub fn gateway(&mut self) -> anyhow::Result<String> {
         if let Some((_, address)) = &self.gateway {
             return Ok(address.clone());
         }
@@ -225,10 +216,7 @@ impl JavaServer {
 }
 
 /// Starts a Java NameServer on a free port; answers it and its address.
-pub(crate) fn start_name_server(
-    tools: &JavaTools,
-    folder: &Path,
-) -> anyhow::Result<(Process, String)> {
+pub fn start_name_server(tools: &JavaTools, folder: &Path) -> anyhow::Result<(Process, String)> {
     let port = ports::free()?;
     let process = start_name_server_on(tools, folder, port)?;
     Ok((process, format!("127.0.0.1:{port}")))
@@ -265,7 +253,7 @@ pub(crate) fn start_broker(
 }
 
 /// Starts a Java gateway before the brokers of a NameServer; answers it and its address.
-pub(crate) fn start_gateway(
+pub fn start_gateway(
     tools: &JavaTools,
     folder: &Path,
     name_server: &str,
@@ -318,7 +306,7 @@ pub(crate) const LIGHT_QUEUES: [(&str, &str); 2] =
     [("enableLmq", "true"), ("enableMultiDispatch", "true")];
 
 /// A `broker.conf` that the Java broker and ours both read.
-pub(crate) fn broker_conf(port: u16, store: &Path, settings: &[(&str, String)]) -> String {
+pub fn broker_conf(port: u16, store: &Path, settings: &[(&str, String)]) -> String {
     let store = store.display();
     let mut text = format!(
         "brokerId=0\nbrokerIP1=127.0.0.1\nlistenPort={port}\nhaListenPort={ha}\n\
@@ -333,12 +321,12 @@ pub(crate) fn broker_conf(port: u16, store: &Path, settings: &[(&str, String)]) 
 }
 
 /// Keys as the lines of a properties file.
-pub(crate) fn lines(keys: &[(&str, String)]) -> String {
+pub fn lines(keys: &[(&str, String)]) -> String {
     let lines = keys.iter().map(|(key, value)| format!("{key}={value}\n"));
     lines.collect::<Vec<_>>().concat()
 }
 
-pub(crate) fn path_text(path: &Path) -> anyhow::Result<&str> {
+pub fn path_text(path: &Path) -> anyhow::Result<&str> {
     path.to_str()
         .with_context(|| format!("a path that is no text: {}", path.display()))
 }

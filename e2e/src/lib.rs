@@ -5,29 +5,25 @@
 //! suites check stands in `clients/`; here they are only started, counted and given a cluster.
 #![forbid(unsafe_code)]
 
-mod access;
-mod bucket;
-mod cluster;
-mod compare_java;
+pub mod access;
+pub mod bucket;
+pub mod cluster;
 mod control;
-mod java;
+pub mod java;
 mod kubernetes;
 mod lanes;
-mod maven;
+pub mod maven;
 mod packages;
-mod poll;
-mod ports;
-mod process;
+pub mod poll;
+pub mod ports;
+pub mod process;
 mod report;
-mod requests;
+pub mod requests;
 pub mod suite;
 mod target;
 mod tutorial;
 
 pub use cluster::Cluster;
-pub use compare_java::lite::{Options as LiteOptions, compare_lite};
-pub use compare_java::quotas::{Options as QuotaOptions, compare_quotas};
-pub use compare_java::{Options as CompareOptions, compare_java};
 pub use control::{Control, send_command};
 pub use java::{JavaServer, JavaTools};
 pub use poll::until;

@@ -14,7 +14,7 @@ use std::time::SystemTime;
 pub(crate) const QUICK: &str = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1";
 
 /// The class path of a project with its tests, which are compiled.
-pub(crate) fn classpath(project: &Path, options: &[&str]) -> anyhow::Result<String> {
+pub fn classpath(project: &Path, options: &[&str]) -> anyhow::Result<String> {
     let _turn = await_turn().context("no lock for Maven")?;
     let target = project.join("target");
     let list = target.join(format!("jars{}.txt", options.concat()));

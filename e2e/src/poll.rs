@@ -19,7 +19,7 @@ pub fn until(
 }
 
 /// As [`until`], with the pause between two questions.
-pub(crate) fn until_every(
+pub fn until_every(
     pause: Duration,
     limit: Duration,
     what: &str,
@@ -33,7 +33,7 @@ pub(crate) fn until_every(
 }
 
 /// Tries again and again until it succeeds; `Err` has the last failure.
-pub(crate) fn until_done<T>(
+pub fn until_done<T>(
     limit: Duration,
     what: &str,
     mut work: impl FnMut() -> anyhow::Result<T>,

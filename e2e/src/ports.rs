@@ -18,7 +18,7 @@ const APART: u32 = 397;
 static CLAIMS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
 /// A port that nothing listens on, nor on the neighbours that a broker brings along.
-pub(crate) fn free() -> anyhow::Result<u16> {
+pub fn free() -> anyhow::Result<u16> {
     let own = std::process::id() % BLOCKS * APART;
     let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
     let (first, claim) = (0..BLOCKS)

@@ -46,7 +46,7 @@ impl Process {
     }
 
     /// As [`Process::start`], for a command that reads standard input.
-    pub(crate) fn start_with_input(
+    pub fn start_with_input(
         name: &str,
         mut command: Command,
         log: &Path,
@@ -76,7 +76,7 @@ impl Process {
     }
 
     /// For one without children, whose orderly stop is slow: it is killed when it is dropped.
-    pub(crate) fn disposable(mut self) -> Self {
+    pub fn disposable(mut self) -> Self {
         self.when_dropped = End::Kill;
         self
     }
@@ -196,7 +196,7 @@ pub(crate) fn in_network_of(pid: u32, inner: &Command) -> Command {
 }
 
 /// The standard output of a command that must succeed.
-pub(crate) fn output(command: &mut Command) -> anyhow::Result<String> {
+pub fn output(command: &mut Command) -> anyhow::Result<String> {
     let output = command.stdin(Stdio::null()).output();
     let name = command.get_program().display();
     let output = output.with_context(|| format!("cannot start {name}"))?;

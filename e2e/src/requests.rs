@@ -3,7 +3,7 @@
 use rmq_protocol::header::SendMessageV2;
 
 /// The header of a single send without properties. If the send creates its topic, that gets four queues.
-pub(crate) fn send_header(topic: &str, queue_id: i32) -> SendMessageV2<'_> {
+pub fn send_header(topic: &str, queue_id: i32) -> SendMessageV2<'_> {
     SendMessageV2 {
         producer_group: "e2e-producer".into(),
         topic: topic.into(),
@@ -23,7 +23,7 @@ pub(crate) fn send_header(topic: &str, queue_id: i32) -> SendMessageV2<'_> {
 }
 
 /// The header of a send to a lite topic.
-pub(crate) fn lite_header<'a>(parent: &'a str, queue_id: i32, lite: &str) -> SendMessageV2<'a> {
+pub fn lite_header<'a>(parent: &'a str, queue_id: i32, lite: &str) -> SendMessageV2<'a> {
     SendMessageV2 {
         properties: Some(format!("__LITE_TOPIC\u{1}{lite}\u{2}").into()),
         ..send_header(parent, queue_id)

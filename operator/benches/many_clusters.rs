@@ -5,7 +5,7 @@
 //!     ROCKETMQ_BIN=$PWD/target/release/rocketmq cargo bench -p rmq-operator --example many_clusters -- 100 1000
 //!
 //! Each number is a count of clusters, and the last is compared with the first. A cluster has four groups whose
-//! pods never start, so it is reconciled every 5 s and not every 30 s. `docs/performance.md` has the method.
+//! pods never start, so it is reconciled every 5 s and not every 30 s.
 //! With the word `teams`, they count namespaces of 50 objects that share one cluster. Without arguments, both run.
 //! Without `ROCKETMQ_BIN` it is `target/debug/rocketmq`.
 

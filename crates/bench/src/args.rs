@@ -231,6 +231,9 @@ pub struct PullShape {
     /// Pull with an SQL92 filter of three terms that selects one message in four; not for pop
     #[arg(long)]
     pub sql: bool,
+    /// Stop at the end of a queue instead of reading it again; not for pop
+    #[arg(long)]
+    pub once: bool,
 }
 
 /// Options of `bench route`.

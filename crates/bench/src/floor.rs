@@ -297,6 +297,7 @@ mod tests {
                     load: moment,
                     message: message(),
                     pull: PullShape {
+                        once: false,
                         sql: false,
                         max: 7,
                         fill: 64,

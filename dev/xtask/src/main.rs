@@ -1,13 +1,14 @@
 //! Project chores: `cargo xtask tidy` checks what the compiler does not, `cargo xtask test` runs
 //! the tests, `cargo xtask fuzz` runs the fuzz targets, `cargo xtask version` changes the version,
 //! `cargo xtask image` makes the container image, `cargo xtask release` publishes it with the charts,
-//! and `cargo xtask dist` makes the release archives.
+//! `cargo xtask bench` runs the benchmarks, and `cargo xtask dist` makes the release archives.
 //!
 //! **Invariant:** a chore that finds something says what to do about it, and exits with 1. The last
 //! line of `test` is `N passed, N failed`.
 #![forbid(unsafe_code)]
 
 mod archive;
+mod bench;
 mod charts;
 mod dist;
 mod fuzz;
@@ -16,6 +17,9 @@ mod image;
 #[path = "../../../e2e/src/lanes.rs"]
 mod lanes;
 mod release;
+#[path = "../../../e2e/benchmarks/src/results.rs"]
+#[allow(dead_code, reason = "only the harness makes results")]
+mod results;
 mod sbom;
 mod test;
 mod tidy;
@@ -28,6 +32,7 @@ const USAGE: &str = "\
 usage: cargo xtask tidy
        cargo xtask test [--full | --only PART]
        cargo xtask e2e [--list] [FILTER] [--exact] [--skip FILTER]
+       cargo xtask bench [--list] [WORDS] [--save] | --render | --help
        cargo xtask fuzz [--seconds N] [TARGET...]
        cargo xtask fuzz --replay TARGET FILE
        cargo xtask charts
@@ -41,6 +46,8 @@ test   all Rust tests, a failover with real processes and, with a JDK and Maven,
        It needs no root and installs nothing. --full runs every suite, and --only ci what CI adds; as root on
        Debian those install what they need. e2e/README.md lists the other parts and the variables
 e2e    lists or runs single end-to-end tests, with the options of cargo test
+bench  measures the release build beside other systems. --save updates the results file, and the tables and
+       charts of the manual; --render only generates those again
 fuzz   runs each target, or the named ones, under libFuzzer for N seconds [60]; needs a C++ compiler
 charts copies crds/ into their chart, and generates the schema of the cluster chart's values and the
        CRD and chart value references in docs/reference/
@@ -63,6 +70,7 @@ fn main() -> ExitCode {
         ["test", "--only", what] => test::run(what),
         ["e2e", options @ ..] => test::end_to_end(options),
         ["fuzz", options @ ..] => fuzz::run(options),
+        ["bench", options @ ..] => bench::run(options),
         ["charts"] => charts::run(),
         ["version", number] => version::set(number),
         ["image", options @ ..] => image::Options::parse(options).and_then(|o| image::run(&o)),

@@ -6,10 +6,8 @@
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
-use rmq_e2e::suite::{
-    self, ArchiveOptions, CampaignOptions, CostOptions, GapsOptions, Outcome, Results, Suite,
-};
-use rmq_e2e::{Against, CompareOptions, compare_java, send_command};
+use rmq_e2e::suite::{self, CampaignOptions, Outcome, Results, Suite};
+use rmq_e2e::{Against, send_command};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -46,35 +44,6 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         report: Option<PathBuf>,
     },
-    /// Compare our servers with Apache RocketMQ, Kafka, NATS and the floor broker under the same loads
-    ///
-    /// Measures the release build, or the binary in ROCKETMQ_BIN: build with --release first,
-    /// and leave the computer alone. Succeeds if every row meets its goals.
-    #[command(visible_alias = "compare")]
-    CompareJava(CompareOptions),
-    /// Measure how exact and how cheap quotas are, and what a busy neighbour costs a paced client
-    ///
-    /// Build with --release first, and leave the host alone. Succeeds if every row meets its goals.
-    CompareQuotas(rmq_e2e::QuotaOptions),
-    /// Measure lite topics beside Apache RocketMQ, and what a million of them cost
-    ///
-    /// Build with --release first, and leave the host alone. E2E_BEFORE_LITE_BIN names a build without
-    /// lite topics, for the row of plain sends. Succeeds if every row meets its goals.
-    CompareLite(rmq_e2e::LiteOptions),
-    /// Move, freeze and kill the master of a group of three, ours and Java's, and print what it cost
-    ///
-    /// Measures the same build as compare-java. Succeeds if ours lose nothing and pause less in every
-    /// event.
-    CompareFailover {
-        /// Only groups whose names hold this: ours, Java, quorum, defaults, strict
-        #[arg(long)]
-        only: Option<String>,
-    },
-    /// Measure failed sends and gaps of official clients with default settings, on our servers and Java's
-    ///
-    /// The events are two switchovers, a rolling restart, a killed master and a killed replica. Measures
-    /// the same build as compare-java. Succeeds if ours lose nothing and keep order in every event.
-    CompareGaps(GapsOptions),
     /// Inject random faults into clusters of `rocketmq up`, and check that nothing is lost
     ///
     /// Kills, pauses, power cuts, damaged volumes, lost controllers and closed connections, under a
@@ -84,20 +53,9 @@ enum Command {
     ///
     /// A life that fails keeps its folder, and is reduced to the few steps that repeat the failure.
     Lifecycle(suite::LifecycleOptions),
-    /// Measure this build beside an earlier commit, and print the ratios of the medians
-    ///
-    /// Build with --release first, and leave the host alone. Succeeds if every ratio is within its
-    /// limit.
-    CompareCost(CostOptions),
-    /// Measure what an archive costs a broker, and how fast a restore is
-    ///
-    /// Build with --release first, and leave the host alone. Succeeds if every row meets its goal.
-    CompareArchive(ArchiveOptions),
-    /// Measure reads from the bucket, compaction, and what a long history costs a broker
-    ///
-    /// Build this runner and the binary with --release first, and leave the host alone. Succeeds if
-    /// every row meets its goal.
-    CompareRetention(suite::RetentionOptions),
+    /// The `compare` commands, which `cargo xtask bench` runs
+    #[command(external_subcommand)]
+    Compare(Vec<String>),
     /// Used by the suites: ask the runner to restart the broker
     Restart {
         /// The runner's socket
@@ -112,16 +70,9 @@ fn main() -> ExitCode {
     let result = match Cli::parse().command {
         Command::Test(arguments) => suite::test(arguments),
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
-        Command::CompareJava(options) => compare_java(&options),
-        Command::CompareQuotas(options) => rmq_e2e::compare_quotas(&options),
-        Command::CompareLite(options) => rmq_e2e::compare_lite(&options),
-        Command::CompareFailover { only } => suite::compare_failover(only.as_deref()),
-        Command::CompareGaps(options) => suite::compare_gaps(&options),
+        Command::Compare(words) => forward(&words),
         Command::Campaign(options) => suite::run_campaign(&options),
         Command::Lifecycle(options) => suite::run_lifecycle(&options),
-        Command::CompareCost(options) => suite::compare_cost(&options),
-        Command::CompareArchive(options) => suite::compare_archive(&options),
-        Command::CompareRetention(options) => suite::compare_retention(&options),
         Command::Run {
             suite,
             against,
@@ -145,6 +96,32 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Runs the scenarios of the benchmark harness that a `compare` command stands for.
+fn forward(words: &[String]) -> anyhow::Result<bool> {
+    let (command, options) = words.split_first().context("no command")?;
+    // The last two are a spelling of that command, and the harness's.
+    let (scenarios, old, new) = match command.as_str() {
+        "compare" | "compare-java" => (
+            "floor catch-up peers loads broker security laptop baseline keepOrder secured containers",
+            "",
+            "",
+        ),
+        "compare-quotas" => ("quotas", "--without-java", "--systems=ours"),
+        "compare-lite" => ("lite", "", ""),
+        "compare-failover" => ("failover -n1", "--only", "--groups"),
+        "compare-gaps" => ("gaps -n1", "", ""),
+        "compare-cost" => ("cost -n7", ",", "|"),
+        "compare-archive" => ("archive", ",", "|"),
+        "compare-retention" => ("retention", ",", "|"),
+        _ => anyhow::bail!("there is no command `{command}`; see --help"),
+    };
+    let mut cargo = std::process::Command::new("cargo");
+    cargo.current_dir(rmq_e2e::cluster::project_root());
+    cargo.args(["xtask", "bench"]).args(scenarios.split(' '));
+    cargo.args(options.iter().map(|it| it.replace(old, new)));
+    Ok(cargo.status().context("cannot start cargo")?.success())
 }
 
 fn show(results: &Results, report: Option<PathBuf>, log: &std::path::Path) -> anyhow::Result<bool> {

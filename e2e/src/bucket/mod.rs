@@ -13,16 +13,15 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-pub(crate) use proxy::{Fault, FaultProxy};
+pub use proxy::{Fault, FaultProxy};
 pub(crate) use servers::{MINIO_VARIABLES, minio_binary};
 
 /// The name of the bucket or container.
-pub(crate) const NAME: &str = "backups";
+pub const NAME: &str = "backups";
 /// In the form that Garage demands, which MinIO takes too.
-pub(crate) const ACCESS_KEY: &str = "GK0123456789abcdef01234567";
+pub const ACCESS_KEY: &str = "GK0123456789abcdef01234567";
 /// Hexadecimal for Garage, and so also Base64 for Azurite.
-pub(crate) const SECRET_KEY: &str =
-    "5ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2";
+pub const SECRET_KEY: &str = "5ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2";
 const ACCOUNT: &str = "tests";
 const CREDENTIALS: [(&str, &str); 4] = [
     ("AWS_ACCESS_KEY_ID", ACCESS_KEY),
@@ -33,7 +32,7 @@ const CREDENTIALS: [(&str, &str); 4] = [
 
 /// What holds the objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Store {
+pub enum Store {
     /// A `file://` URL.
     Folder,
     /// MinIO behind a [`FaultProxy`].
@@ -48,12 +47,12 @@ pub(crate) enum Store {
 
 /// An empty bucket. Its server is killed when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Bucket {
+pub struct Bucket {
     pub(crate) url: String,
     /// Empty for a folder.
-    pub(crate) endpoint: String,
+    pub endpoint: String,
     /// The server's own address, without the proxy.
-    pub(crate) direct: String,
+    pub direct: String,
     ca_file: Option<PathBuf>,
     folder: PathBuf,
     /// An endpoint at which nothing listens, for a client that was given none.
@@ -105,7 +104,7 @@ impl Bucket {
     }
 
     /// Gives the server and the proxy the lowest priority. A real bucket takes no CPU time from its broker.
-    pub(crate) fn yield_cores(&self) -> anyhow::Result<()> {
+    pub fn yield_cores(&self) -> anyhow::Result<()> {
         let own = std::process::id().to_string();
         let server = self.server.iter().map(|it| it.pid().to_string());
         for pid in server.chain([own.clone()]) {
@@ -124,13 +123,13 @@ impl Bucket {
         Ok(())
     }
 
-    pub(crate) fn proxy(&self) -> anyhow::Result<&FaultProxy> {
+    pub fn proxy(&self) -> anyhow::Result<&FaultProxy> {
         let proxy = self.proxy.as_ref();
         proxy.ok_or_else(|| anyhow::anyhow!("this store has no fault proxy"))
     }
 
     /// A program with the bucket's credentials in its environment, and none of the developer's.
-    pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
+    pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy().to_uppercase();
@@ -148,7 +147,7 @@ impl Bucket {
     }
 
     /// `rocketmq archive` for this bucket, through `endpoint`; the verb is still to be added.
-    pub(crate) fn archive_command(&self, endpoint: &str) -> anyhow::Result<Command> {
+    pub fn archive_command(&self, endpoint: &str) -> anyhow::Result<Command> {
         let mut command = self.command(program()?);
         command.args(["archive", "--url", &self.url]);
         if !endpoint.is_empty() {
@@ -185,12 +184,12 @@ impl Bucket {
     }
 
     /// The folder of the bucket. In it a key is a file; under MinIO, a folder.
-    pub(crate) fn files(&self) -> PathBuf {
+    pub fn files(&self) -> PathBuf {
         self.folder.join("data").join(NAME)
     }
 
     /// The keys that MinIO holds, in order, each with the size of its files.
-    pub(crate) fn objects(&self) -> anyhow::Result<Vec<(String, u64)>> {
+    pub fn objects(&self) -> anyhow::Result<Vec<(String, u64)>> {
         let (mut objects, mut folders) = (Vec::new(), vec![self.files()]);
         while let Some(folder) = folders.pop() {
             if folder.join("xl.meta").exists() {

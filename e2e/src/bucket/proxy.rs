@@ -15,7 +15,7 @@ const QUIET: Duration = Duration::from_millis(300);
 
 /// What goes wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub enum Fault {
     /// Every connection is closed without a response.
     Away,
     /// No request gets a response until the fault ends.
@@ -49,7 +49,7 @@ struct Shared {
 
 /// A running proxy; it stops when it is dropped.
 #[derive(Debug)]
-pub(crate) struct FaultProxy {
+pub struct FaultProxy {
     address: String,
     shared: Arc<Shared>,
 }
@@ -84,7 +84,7 @@ impl FaultProxy {
     }
 
     /// Begins a fault, or with `None` ends it.
-    pub(crate) fn set(&self, fault: Option<Fault>) {
+    pub fn set(&self, fault: Option<Fault>) {
         let mut state = self.shared.state();
         (state.fault, state.failed) = (fault, 0);
         self.shared.changed.notify_all();
@@ -99,12 +99,12 @@ impl FaultProxy {
     }
 
     /// Makes every request wait so long before it reaches the store.
-    pub(crate) fn delay(&self, delay: Duration) {
+    pub fn delay(&self, delay: Duration) {
         self.shared.state().delay = delay;
     }
 
     /// Waits until requests have stopped, and returns how many bytes the store has responded with.
-    pub(crate) fn settled_bytes(&self) -> anyhow::Result<u64> {
+    pub fn settled_bytes(&self) -> anyhow::Result<u64> {
         let mut last = None;
         until_every(QUIET, LIMIT, "a pause in the requests", || {
             let state = self.shared.state();
@@ -115,7 +115,7 @@ impl FaultProxy {
     }
 
     /// How many requests have arrived.
-    pub(crate) fn requests(&self) -> u64 {
+    pub fn requests(&self) -> u64 {
         self.shared.state().requests
     }
 }

@@ -3,13 +3,13 @@
 //! **Invariant:** a suite that could not run at all is an error, never an empty list of results.
 
 mod admin_java;
-mod archive;
+pub mod archive;
 mod clients;
 mod console;
-mod durability;
+pub mod durability;
 mod failover;
 mod first_run;
-pub(crate) mod fixtures;
+pub mod fixtures;
 mod go;
 mod harness;
 mod junit;
@@ -25,19 +25,15 @@ mod security;
 mod sql;
 mod swap;
 pub(crate) mod table;
-pub(crate) mod unnoticed;
+pub mod unnoticed;
 
-pub use archive::retention::{RetentionOptions, compare_retention};
-pub use archive::{ArchiveOptions, compare_archive};
-pub use durability::{CampaignOptions, CostOptions, compare_cost, run_campaign};
-pub(crate) use durability::{baseline_binary, quota_baseline_binary};
-pub use failover::compare::compare_failover;
+pub use durability::{CampaignOptions, run_campaign};
+pub use durability::{baseline_binary, quota_baseline_binary};
 pub(crate) use failover::{Endurance, Said};
-pub(crate) use fixtures::trio::Trio;
+pub use fixtures::trio::Trio;
 pub use harness::test;
 pub use lifecycle::{LifecycleOptions, run_lifecycle};
 pub(crate) use table::Chosen;
-pub use unnoticed::{GapsOptions, compare_gaps};
 
 use crate::kubernetes;
 use crate::target::Against;

@@ -36,6 +36,8 @@ struct Pulls {
     group: String,
     max: u32,
     sql: Option<&'static str>,
+    once: bool,
+    has_ended: bool,
 }
 
 /// A pull request at an offset; `hold` is how long the server may keep it, in milliseconds.
@@ -97,12 +99,20 @@ impl Traffic for Pulls {
                 cursor.offset = next.unwrap_or(cursor.offset + count as i64);
                 Some(count)
             }
+            PULL_NOT_FOUND if self.once => {
+                self.has_ended = true;
+                Some(0)
+            }
             PULL_NOT_FOUND | PULL_OFFSET_MOVED => {
                 cursor.offset = reply.field(b"\"minOffset\":").unwrap_or(0);
                 Some(0)
             }
             _ => None,
         }
+    }
+
+    fn is_done(&self) -> bool {
+        self.has_ended
     }
 }
 
@@ -175,6 +185,8 @@ pub(crate) fn measure(args: &PullArgs) -> Result<Report> {
         group: args.pull.group.clone(),
         max,
         sql: args.pull.sql.then_some(sql::EXPRESSION),
+        once: args.pull.once,
+        has_ended: false,
     };
     let filter = if args.pull.sql { " by SQL92" } else { "" };
     let title = format!(
@@ -194,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lane_starts_over_at_the_end_of_its_queue_but_not_on_a_retry() {
+    fn a_lane_starts_over_at_the_end_of_its_queue_but_not_on_a_retry_or_with_once() {
         let cursor = Cursor {
             topic: "T".to_owned(),
             queue: 0,
@@ -205,8 +217,15 @@ mod tests {
             group: "G".to_owned(),
             max: 32,
             sql: None,
+            once: false,
+            has_ended: false,
         };
-        for (code, offset) in [(PULL_RETRY_IMMEDIATELY, 42), (PULL_NOT_FOUND, 7)] {
+        for (code, once, offset) in [
+            (PULL_RETRY_IMMEDIATELY, false, 42),
+            (PULL_NOT_FOUND, true, 42),
+            (PULL_NOT_FOUND, false, 7),
+        ] {
+            (pulls.once, pulls.has_ended) = (once, false);
             let mut bytes = bytes::BytesMut::new();
             Command::response(1, code)
                 .with_ext("nextBeginOffset", "42")
@@ -217,6 +236,7 @@ mod tests {
             };
             assert_eq!(pulls.answer(0, &Reply::scan(frame).unwrap()), Some(0));
             assert_eq!(pulls.cursors[0].offset, offset);
+            assert_eq!(pulls.is_done(), once);
         }
     }
 

@@ -8,6 +8,7 @@ mod process;
 mod schedule;
 mod step;
 
+use crate::bench::HARNESS;
 use crate::workspace::{self, root, say};
 use anyhow::Context as _;
 use schedule::Turn;
@@ -25,7 +26,14 @@ const DOC: Step = Step::tests(
 /// It locks the build folder, so no step beside it may call Cargo on the workspace.
 const CLIPPY: Step = Step::cargo(
     "Clippy",
-    &["clippy", "--workspace", "--all-targets", "--", "-Dwarnings"],
+    &[
+        "clippy",
+        "--workspace",
+        "--all-targets",
+        HARNESS,
+        "--",
+        "-Dwarnings",
+    ],
 )
 .in_turn(Turn::Background);
 const SIMULATION: Step = Step::tests(
@@ -40,6 +48,10 @@ const SIMULATION: Step = Step::tests(
 .with(&[("SIM_SEEDS", "2000")])
 .in_turn(Turn::Background);
 const THOROUGH: Step = Step::workspace("Rust tests, all cases").with(&[("RMQ_THOROUGH", "1")]);
+const BENCHMARKS: Step = Step::tests(
+    "tests of the benchmark harness",
+    &["test", "--package=rmq-benchmarks", HARNESS],
+);
 const BUILD_PROGRAMS: &[&str] = &["build", "--workspace", "--bins"];
 const PROGRAMS: Step = Step::cargo("build of the binaries", BUILD_PROGRAMS);
 const BUILD: Step = Step::cargo(
@@ -198,6 +210,7 @@ const MORE: &[Step] = &[
 /// What only the full run has.
 const REST: &[Step] = &[
     THOROUGH,
+    BENCHMARKS,
     SIMULATION,
     DURABILITY,
     FAILOVER_NETWORK,

@@ -3,7 +3,7 @@
 //! **Invariant:** compares, never writes; the finding has the command that writes.
 
 use super::Finding;
-use crate::{charts, workspace};
+use crate::{bench, charts, workspace};
 use anyhow::Context as _;
 use std::path::{Path, PathBuf};
 
@@ -16,6 +16,15 @@ pub(super) fn charts() -> anyhow::Result<Vec<Finding>> {
     let stale = charts::stale()?.into_iter();
     Ok(stale
         .map(|path| Finding::new(&path, 0, problem.clone()))
+        .collect())
+}
+
+/// Compares the tables and charts that are generated from the results of the benchmarks.
+pub(super) fn figures() -> anyhow::Result<Vec<Finding>> {
+    let problem = "does not match the benchmarks' results: run `cargo xtask bench --render`";
+    let stale = bench::stale()?.into_iter();
+    Ok(stale
+        .map(|(path, _)| Finding::new(Path::new(path), 0, problem))
         .collect())
 }
 

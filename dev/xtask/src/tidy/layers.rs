@@ -46,6 +46,7 @@ const LAYERS: &[(&str, u8)] = &[
 /// Not part of the product: they may use any crate, and no crate may use them.
 const DEVELOPMENT: &[&str] = &[
     "xtask",
+    "rmq-benchmarks",
     "rmq-e2e",
     "rmq-features",
     "rmq-fuzz",

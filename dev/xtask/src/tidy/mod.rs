@@ -76,6 +76,7 @@ pub(crate) fn run() -> anyhow::Result<bool> {
     findings.extend(features::check()?);
     findings.extend(drift::check()?);
     findings.extend(drift::charts()?);
+    findings.extend(drift::figures()?);
     for finding in &findings {
         say(&finding.to_string());
     }

@@ -19,15 +19,15 @@ use tempfile::TempDir;
 /// The name of every cluster.
 pub(super) const CLUSTER: &str = "archived";
 /// The name of its broker group.
-pub(super) const GROUP: &str = "broker-0";
+pub const GROUP: &str = "broker-0";
 /// The longest wait for something that must happen.
-pub(super) const LIMIT: Duration = Duration::from_mins(1);
+pub const LIMIT: Duration = Duration::from_mins(1);
 /// Small, so that a log has several files.
 pub(super) const FILE_BYTES: &str = "1048576";
 
 #[derive(Debug)]
-pub(in crate::suite) struct Lab {
-    pub(in crate::suite) bucket: Bucket,
+pub struct Lab {
+    pub bucket: Bucket,
     root: PathBuf,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Said {
 }
 
 impl Lab {
-    pub(in crate::suite) fn run<T>(
+    pub fn run<T>(
         store: Store,
         play: impl FnOnce(&Self) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
@@ -54,7 +54,7 @@ impl Lab {
     }
 
     /// A new folder, which stays until the test has passed.
-    pub(super) fn folder(&self, name: &str) -> anyhow::Result<TempDir> {
+    pub fn folder(&self, name: &str) -> anyhow::Result<TempDir> {
         let mut folder = TempDir::with_prefix_in(format!("{name}-"), &self.root)?;
         folder.disable_cleanup(true);
         Ok(folder)
@@ -113,7 +113,7 @@ impl Lab {
     }
 }
 
-pub(super) fn json_lines(text: &str) -> anyhow::Result<Vec<Value>> {
+pub fn json_lines(text: &str) -> anyhow::Result<Vec<Value>> {
     let read = |line| serde_json::from_str(line).with_context(|| format!("cannot read {line}"));
     text.lines().map(read).collect()
 }

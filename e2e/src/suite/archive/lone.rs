@@ -18,16 +18,17 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 
-pub(super) struct Lone<'a> {
+#[derive(Debug)]
+pub struct Lone<'a> {
     lab: &'a Lab,
-    pub(super) group: Group<Nodes>,
-    pub(super) address: String,
+    pub group: Group<Nodes>,
+    pub address: String,
     keys: BTreeMap<String, String>,
 }
 
 impl<'a> Lone<'a> {
     /// Starts only the NameServer.
-    pub(super) fn new(lab: &'a Lab, name: &str) -> anyhow::Result<Self> {
+    pub fn new(lab: &'a Lab, name: &str) -> anyhow::Result<Self> {
         let mut nodes = Nodes::new(CLUSTER, GROUP)?;
         nodes.folder = lab.folder(name)?;
         let name_server = nodes.launch(Role::NameServer, None, &[])?;
@@ -45,7 +46,7 @@ impl<'a> Lone<'a> {
     }
 
     /// The same for a broker that archives every second, with `name` as its incarnation.
-    pub(super) fn archiving(lab: &'a Lab, name: &str) -> anyhow::Result<Self> {
+    pub fn archiving(lab: &'a Lab, name: &str) -> anyhow::Result<Self> {
         let mut lone = Self::new(lab, name)?;
         lone.keys.extend(lab.bucket.keys("archive"));
         lone.set("archiveIncarnation", name)
@@ -69,7 +70,7 @@ impl<'a> Lone<'a> {
     }
 
     /// Sets a key for the next start.
-    pub(super) fn set(&mut self, key: &str, value: &str) -> &mut Self {
+    pub fn set(&mut self, key: &str, value: &str) -> &mut Self {
         self.keys.insert(key.to_owned(), value.to_owned());
         self
     }
@@ -83,7 +84,7 @@ impl<'a> Lone<'a> {
     }
 
     /// Kills the broker if it runs, starts it, and does not wait for it.
-    pub(super) fn begin(&mut self) -> anyhow::Result<()> {
+    pub fn begin(&mut self) -> anyhow::Result<()> {
         let conf = self.conf(&self.group.cluster.data_of(&self.address))?;
         let command = self.lab.bucket.command(program()?);
         let nodes = &mut self.group.cluster;
@@ -97,13 +98,13 @@ impl<'a> Lone<'a> {
     }
 
     /// The same, and creates the load's topic.
-    pub(super) fn serve_topic(&mut self) -> anyhow::Result<()> {
+    pub fn serve_topic(&mut self) -> anyhow::Result<()> {
         self.serve()?;
         self.group.create_topic()
     }
 
     /// Kills the broker and deletes its volume.
-    pub(super) fn destroy(&mut self) -> anyhow::Result<()> {
+    pub fn destroy(&mut self) -> anyhow::Result<()> {
         self.group.cluster.end(&self.address, End::Kill)?;
         Ok(std::fs::remove_dir_all(
             self.group.cluster.data_of(&self.address),

@@ -2,13 +2,12 @@
 //!
 //! **Invariant:** every test has a bucket of its own, and a restored cluster is given nothing but that bucket.
 
-mod cost;
 mod disaster;
-pub(super) mod lab;
-mod lone;
+pub mod lab;
+pub mod lone;
 mod problems;
 mod restores;
-pub(super) mod retention;
+pub mod retention;
 mod site;
 mod standby;
 mod tools;
@@ -17,8 +16,6 @@ use super::unnoticed::Applications;
 use crate::bucket::Store;
 use crate::suite::{Case, Chosen};
 use lab::Lab;
-
-pub use cost::{ArchiveOptions, compare_archive};
 
 type Test = (&'static str, Store, fn(&Lab) -> anyhow::Result<String>);
 

@@ -61,7 +61,7 @@ impl<P: Processes> Group<P> {
         Ok(format!("{restored} messages restored"))
     }
 
-    pub(super) fn archive_status(&self) -> anyhow::Result<ArchiveStatus> {
+    pub fn archive_status(&self) -> anyhow::Result<ArchiveStatus> {
         let master = self.routed_master()?;
         let status = self.runtime.block_on(self.admin.archive_status(&master))?;
         status.with_context(|| format!("{master} has no archive"))
@@ -89,7 +89,7 @@ impl<P: Processes> Group<P> {
     }
 
     /// The same, without waiting for the interval.
-    pub(in crate::suite) fn flush_archive(&self) -> anyhow::Result<ArchiveStatus> {
+    pub fn flush_archive(&self) -> anyhow::Result<ArchiveStatus> {
         let moment = now() - 1;
         let master = self.routed_master()?;
         self.runtime.block_on(self.admin.flush_archive(&master))?;

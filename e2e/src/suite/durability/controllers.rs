@@ -6,7 +6,7 @@ use super::rig::{LIMIT, Rig, Shape};
 use super::volume;
 use crate::cluster::program;
 use crate::poll::until_done;
-use crate::suite::failover::compare::figures::longest_pause;
+use crate::suite::fixtures::pause::longest_pause;
 use crate::suite::fixtures::popping::Popper;
 use crate::suite::fixtures::progress;
 use crate::suite::fixtures::wire::TOPIC;

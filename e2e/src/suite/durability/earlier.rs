@@ -25,12 +25,12 @@ pub(in crate::suite) enum Profile {
 }
 
 /// The release build that costs are compared with.
-pub(crate) fn baseline_binary() -> anyhow::Result<PathBuf> {
+pub fn baseline_binary() -> anyhow::Result<PathBuf> {
     binary(FORMAT_2, Profile::Release)
 }
 
 /// The release build that the cost of quotas is compared with: the first that has them.
-pub(crate) fn quota_baseline_binary() -> anyhow::Result<PathBuf> {
+pub fn quota_baseline_binary() -> anyhow::Result<PathBuf> {
     binary(FORMAT_3, Profile::Release)
 }
 

@@ -5,11 +5,10 @@
 
 mod campaign;
 pub(super) mod controllers;
-mod cost;
 pub(super) mod earlier;
 mod launcher;
 mod relay;
-pub(super) mod rig;
+pub mod rig;
 mod timers;
 mod transactions;
 pub(super) mod upgrade;
@@ -21,8 +20,7 @@ use crate::suite::{Case, Chosen};
 use rig::{Rig, Shape};
 
 pub use campaign::{CampaignOptions, run_campaign};
-pub use cost::{CostOptions, compare_cost};
-pub(crate) use earlier::{baseline_binary, quota_baseline_binary};
+pub use earlier::{baseline_binary, quota_baseline_binary};
 
 type Play = fn() -> anyhow::Result<String>;
 

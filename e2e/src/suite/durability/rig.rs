@@ -24,7 +24,7 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 
 /// The longest wait for something that must happen.
-pub(super) const LIMIT: Duration = Duration::from_secs(45);
+pub const LIMIT: Duration = Duration::from_secs(45);
 const SOON: Duration = Duration::from_millis(20);
 /// Sends in flight while the log is filled.
 const BURST: usize = 20;
@@ -73,7 +73,7 @@ impl Shape {
 }
 
 /// A cluster with one NameServer and these fields of the spec.
-pub(super) fn manifest(fields: &str) -> String {
+pub fn manifest(fields: &str) -> String {
     format!(
         "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata:\n  name: durable\n\
          spec: {{version: {}, nameServer: {{replicas: 1}}, {fields}}}\n",

@@ -4,10 +4,8 @@
 //! **Invariant:** the cluster is `examples/ha.yaml` as `rocketmq up` runs it. The last case judges what
 //! all clients saw in all others; the times in the details are told and not judged.
 //!
-//! `--rounds` or `E2E_FAILOVER_ROUNDS` says how many kills and switchovers there are: with 50 this is
-//! the measurement of docs/performance.md.
+//! `--rounds` or `E2E_FAILOVER_ROUNDS` says how many kills and switchovers there are.
 
-pub(super) mod compare;
 pub(super) mod java;
 mod java_controller;
 mod mixed;

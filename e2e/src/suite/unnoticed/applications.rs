@@ -121,11 +121,11 @@ fn build_go(module: &Path, binary: &Path) -> anyhow::Result<Command> {
 
 /// Where the applications connect.
 #[derive(Debug)]
-pub(crate) struct Endpoints {
-    pub(crate) name_servers: String,
-    pub(crate) proxy: String,
+pub struct Endpoints {
+    pub name_servers: String,
+    pub proxy: String,
     /// A process in whose network namespace the applications run, if not in the runner's.
-    pub(crate) network_of: Option<u32>,
+    pub network_of: Option<u32>,
 }
 
 /// The user that the applications sign as.
@@ -137,6 +137,7 @@ pub(crate) struct Login {
 }
 
 /// One client process, and the part of its journal that has not been read.
+#[derive(Debug)]
 struct Client {
     process: Process,
     journal: BufReader<File>,
@@ -144,7 +145,8 @@ struct Client {
 }
 
 /// The running load. The clients' logs and journals are kept unless [`Self::discard_logs`] is called.
-pub(crate) struct Applications {
+#[derive(Debug)]
+pub struct Applications {
     clients: Vec<Client>,
     topics: Vec<&'static str>,
     journal: Journal,
@@ -154,9 +156,7 @@ pub(crate) struct Applications {
 
 impl Applications {
     /// Creates the topics and consumer groups. `admin` runs `rocketmq admin` with the given arguments.
-    pub(crate) fn create_topics(
-        admin: impl Fn(&[&str]) -> anyhow::Result<()>,
-    ) -> anyhow::Result<()> {
+    pub fn create_topics(admin: impl Fn(&[&str]) -> anyhow::Result<()>) -> anyhow::Result<()> {
         let queues = QUEUES.to_string();
         for topic in topics() {
             let (kind, ordered) = if is_fifo(topic) {
@@ -171,7 +171,7 @@ impl Applications {
     }
 
     /// Starts the clients and waits until the consumers have divided the queues and messages flow.
-    pub(crate) fn start(endpoints: &Endpoints) -> anyhow::Result<Self> {
+    pub fn start(endpoints: &Endpoints) -> anyhow::Result<Self> {
         Self::start_clients(&CLIENTS, endpoints, None)
     }
 
@@ -362,7 +362,7 @@ impl Applications {
     }
 
     /// Waits until every key of every topic has a new message that was acknowledged and delivered.
-    pub(super) fn await_flow(&mut self) -> anyhow::Result<()> {
+    pub fn await_flow(&mut self) -> anyhow::Result<()> {
         let moment = now();
         self.await_all("new messages of every key", |_, history| {
             history.keys_flowing_since(moment) >= KEYS
@@ -370,7 +370,7 @@ impl Applications {
     }
 
     /// Stops the producers, lets the consumers catch up, and reports on each event.
-    pub(crate) fn finish(&mut self) -> anyhow::Result<Vec<EventReport>> {
+    pub fn finish(&mut self) -> anyhow::Result<Vec<EventReport>> {
         std::fs::write(self.stop_file(), "")?;
         self.await_all("the last send", |_, history| history.stopped)?;
         // The reports count what is missing.
@@ -399,7 +399,7 @@ impl Applications {
         format!("the clients' logs are in {}", self.folder.display())
     }
 
-    pub(crate) fn discard_logs(mut self) -> anyhow::Result<()> {
+    pub fn discard_logs(mut self) -> anyhow::Result<()> {
         self.clients.clear();
         std::fs::remove_dir_all(&self.folder).context("cannot remove the clients' logs")
     }

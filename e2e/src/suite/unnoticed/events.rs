@@ -18,7 +18,7 @@ const BETWEEN_SWITCHOVERS: Duration = Duration::from_secs(2);
 pub(crate) const AFTERMATH: Duration = Duration::from_secs(4);
 
 /// A broker group of three, whose members are named by their addresses.
-pub(super) trait Servers {
+pub trait Servers {
     fn members(&self) -> Vec<String>;
     fn master(&self) -> anyhow::Result<String>;
     fn switch_over(&mut self, to: &str) -> anyhow::Result<()>;
@@ -34,10 +34,7 @@ pub(super) trait Servers {
 }
 
 /// Makes each replica master in turn.
-pub(super) fn switch_over_twice(
-    servers: &mut dyn Servers,
-    load: &mut Applications,
-) -> anyhow::Result<()> {
+pub fn switch_over_twice(servers: &mut dyn Servers, load: &mut Applications) -> anyhow::Result<()> {
     let watch = ROUTE_REFRESH.saturating_sub(BETWEEN_SWITCHOVERS);
     load.through(SWITCHOVER, watch, || {
         for replica in servers.replicas()? {
@@ -48,10 +45,7 @@ pub(super) fn switch_over_twice(
     })
 }
 
-pub(super) fn kill_master(
-    servers: &mut dyn Servers,
-    load: &mut Applications,
-) -> anyhow::Result<()> {
+pub fn kill_master(servers: &mut dyn Servers, load: &mut Applications) -> anyhow::Result<()> {
     load.through(MASTER_KILLED, AFTERMATH, || {
         let master = servers.master()?;
         servers.restart(&master, End::Kill).map(Some)
@@ -59,7 +53,7 @@ pub(super) fn kill_master(
 }
 
 /// Restarts the replicas, moves the master, and restarts the old master, as the operator does.
-pub(super) fn roll(servers: &mut dyn Servers, load: &mut Applications) -> anyhow::Result<()> {
+pub fn roll(servers: &mut dyn Servers, load: &mut Applications) -> anyhow::Result<()> {
     load.through(ROLL, AFTERMATH, || {
         let (master, replicas) = (servers.master()?, servers.replicas()?);
         for replica in &replicas {

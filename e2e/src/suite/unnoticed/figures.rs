@@ -3,7 +3,6 @@
 //! **Invariant:** pure. A message belongs to the event during which its send began.
 
 use super::journal::{Handled, History, Sent};
-use serde::Serialize;
 use std::collections::HashMap;
 use std::fmt;
 use std::ops::Range;
@@ -21,18 +20,17 @@ pub(super) struct Window {
 }
 
 /// What one topic's producer and consumers saw of one event.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Figures {
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Figures {
     pub(super) client: &'static str,
     pub(super) sends: usize,
-    pub(super) failed: usize,
+    pub failed: usize,
     /// The longest time without an acknowledged send.
-    pub(super) send_pause_millis: u64,
+    pub send_pause_millis: u64,
     /// From [`Window::recovered`] to the next acknowledged send.
     pub(super) resumed_millis: Option<u64>,
     /// The longest time without a first delivery.
-    pub(super) consumer_gap_millis: u64,
+    pub consumer_gap_millis: u64,
     /// The longest time from an acknowledgement to the delivery. It shows a single queue that stalls.
     pub(super) delivery_delay_millis: u64,
     /// Deliveries after a message's first.
@@ -132,9 +130,9 @@ fn overlapping(history: &History) -> impl Iterator<Item = &Handled> {
 
 /// What all applications saw of one event.
 #[derive(Clone, Debug)]
-pub(crate) struct EventReport {
+pub struct EventReport {
     pub(super) event: &'static str,
-    pub(super) clients: Vec<Figures>,
+    pub clients: Vec<Figures>,
 }
 
 impl EventReport {
@@ -171,7 +169,7 @@ impl EventReport {
     }
 
     /// Fails if a message was lost or overtaken, or if ordered consumers overlapped; returns the table otherwise.
-    pub(crate) fn nothing_lost_or_reordered(&self) -> anyhow::Result<String> {
+    pub fn nothing_lost_or_reordered(&self) -> anyhow::Result<String> {
         let sum = |count: fn(&Figures) -> usize| self.clients.iter().map(count).sum::<usize>();
         let (lost, reordered) = (sum(|one| one.lost), sum(|one| one.reordered));
         let overlaps = sum(|one| one.overlaps);

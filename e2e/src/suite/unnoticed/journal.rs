@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::SystemTime;
 
 /// The present, on the journals' clock.
-pub(super) fn now() -> u64 {
+pub fn now() -> u64 {
     let since = SystemTime::UNIX_EPOCH.elapsed();
     since.unwrap_or_default().as_micros() as u64
 }

@@ -1,22 +1,22 @@
 //! The suite `unnoticed`: switchovers, restarts and kills under official clients with default settings.
 //!
 //! **Invariant:** all clients run through the same events on one cluster. Tests assert on counts and on
-//! order. Gaps are printed and never asserted on; `rmq-e2e compare-gaps` measures them.
+//! order. Gaps are printed and never asserted on; `cargo xtask bench gaps` measures them.
 
 mod applications;
-mod compare;
-mod events;
-mod figures;
+pub mod events;
+pub mod figures;
 mod journal;
 mod ours;
 
 use super::{Case, Chosen, Outcome};
-use ours::Ours;
 
-pub(crate) use applications::{Applications, Endpoints, KEYED_TOPICS, Login};
-pub use compare::{GapsOptions, compare_gaps};
+pub use applications::{Applications, Endpoints};
+pub(crate) use applications::{KEYED_TOPICS, Login};
 pub(crate) use events::{AFTERMATH, ROUTE_REFRESH};
 pub(crate) use figures::EventReport;
+pub use journal::now;
+pub use ours::Ours;
 
 struct Test {
     name: &'static str,

@@ -36,7 +36,8 @@ const REQUEST: Duration = Duration::from_secs(10);
 const SERVED: i64 = 100;
 
 /// The running cluster.
-pub(super) struct Ours {
+#[derive(Debug)]
+pub struct Ours {
     pub(super) group: Group,
     /// For each change of master, how many locked queues the new master gave to another client.
     pub(super) stolen_locks: Vec<usize>,
@@ -44,7 +45,7 @@ pub(super) struct Ours {
 
 impl Ours {
     /// Starts the cluster and the applications.
-    pub(super) fn start() -> anyhow::Result<(Self, Applications)> {
+    pub fn start() -> anyhow::Result<(Self, Applications)> {
         let folder = tempfile::tempdir().context("no temporary folder")?;
         let manifest = folder.path().join("unnoticed.yaml");
         std::fs::write(&manifest, MANIFEST)?;
@@ -67,7 +68,7 @@ impl Ours {
     }
 
     /// Sends all readers to the replicas, and kills one that serves some.
-    pub(super) fn kill_read_replica(&mut self, load: &mut Applications) -> anyhow::Result<()> {
+    pub fn kill_read_replica(&mut self, load: &mut Applications) -> anyhow::Result<()> {
         load.through(REPLICA_KILLED, AFTERMATH, || {
             self.prefer_replicas(true)?;
             let replica = until_done(READY, "a replica that serves readers", || {

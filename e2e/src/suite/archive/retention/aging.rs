@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 /// A topic without a retention, which moves the log on.
-pub(super) const BRIEF: Feed = Feed::new("brief", 4);
+pub const BRIEF: Feed = Feed::new("brief", 4);
 /// More than the default of `fileReservedTime`.
 const AGE: Duration = Duration::from_hours(100);
 const POLL: Duration = Duration::from_millis(200);
@@ -36,7 +36,7 @@ impl Group {
 
 impl<P: Processes> Group<P> {
     /// Creates a feed's topic with `rocketmq admin`.
-    pub(super) fn create(&self, feed: &Feed, more: &[&str]) -> anyhow::Result<()> {
+    pub fn create(&self, feed: &Feed, more: &[&str]) -> anyhow::Result<()> {
         let queues = feed.queues.to_string();
         let words = [&["topic", "create", feed.topic, "-q", &queues], more].concat();
         self.admin_verb(&words).map(drop)
@@ -54,7 +54,7 @@ impl<P: Processes> Group<P> {
     }
 
     /// Has every member delete all that its log holds now. Returns the offset below which no log is left.
-    pub(super) fn expire(&self, volumes: &Volumes, file_bytes: u64) -> anyhow::Result<u64> {
+    pub fn expire(&self, volumes: &Volumes, file_bytes: u64) -> anyhow::Result<u64> {
         let end = self.flush_archive()?.archived_offset;
         let (master, mut padding) = (Link::to(&self.routed_master()?)?, BRIEF);
         // The file that is being written never expires.
@@ -73,7 +73,7 @@ impl<P: Processes> Group<P> {
     }
 
     /// Lifts the rate limit, and shortens the recovery window, so that no restore needs what has left the volumes.
-    pub(super) fn allow_compaction(&self) -> anyhow::Result<()> {
+    pub fn allow_compaction(&self) -> anyhow::Result<()> {
         self.set_keys(&[
             ("archiveRecoveryWindowMillis", "1000"),
             ("archiveGraceMillis", "1000"),
@@ -82,7 +82,7 @@ impl<P: Processes> Group<P> {
     }
 
     /// Waits until the archive holds at most so many bytes that are not compacted, and compaction rests.
-    pub(super) fn await_compacted(&self, plain_bytes: u64) -> anyhow::Result<ArchiveStatus> {
+    pub fn await_compacted(&self, plain_bytes: u64) -> anyhow::Result<ArchiveStatus> {
         let (mut last, mut quiet) = (0, 0);
         self.await_archive("the end of compaction", |it| {
             let compacted = it.compacted_bytes;
@@ -105,7 +105,7 @@ pub(in crate::suite) fn backdate(store: &Path, end: u64) -> anyhow::Result<()> {
 }
 
 /// Each file of the commit log with its first offset, in order.
-pub(in crate::suite) fn log_files(store: &Path) -> anyhow::Result<Vec<(u64, PathBuf)>> {
+pub fn log_files(store: &Path) -> anyhow::Result<Vec<(u64, PathBuf)>> {
     let mut files = Vec::new();
     for entry in store.join("commitlog").read_dir()? {
         let entry = entry?;

@@ -12,8 +12,8 @@ use rmq_protocol::remoting::{Command, request_code, response_code};
 use std::time::{Duration, Instant};
 
 /// Messages of one send.
-pub(super) const BATCH: u64 = 16;
-pub(super) const BODY_BYTES: usize = 1024;
+pub const BATCH: u64 = 16;
+pub const BODY_BYTES: usize = 1024;
 /// Keeps random bytes valid as text, which `rocketmq admin` shows as it is.
 const ASCII: u64 = 0x7F7F_7F7F_7F7F_7F7F;
 const REQUEST: Duration = Duration::from_secs(30);
@@ -23,15 +23,15 @@ const HOLD_MILLIS: i64 = 15_000;
 
 /// A topic, and how much of it was sent. Even offsets have the tag `even`, and each message has the property `n`.
 #[derive(Clone, Debug)]
-pub(super) struct Feed {
-    pub(super) topic: &'static str,
-    pub(super) queues: u64,
-    pub(super) batches: u64,
+pub struct Feed {
+    pub topic: &'static str,
+    pub queues: u64,
+    pub batches: u64,
     pub(super) body_bytes: usize,
 }
 
 impl Feed {
-    pub(super) const fn new(topic: &'static str, queues: u64) -> Self {
+    pub const fn new(topic: &'static str, queues: u64) -> Self {
         Self {
             topic,
             queues,
@@ -41,7 +41,7 @@ impl Feed {
     }
 
     /// The messages that every queue has.
-    pub(super) const fn length(&self) -> u64 {
+    pub const fn length(&self) -> u64 {
         self.batches / self.queues * BATCH
     }
 
@@ -79,14 +79,15 @@ impl Feed {
 }
 
 /// A connection to one member, which is driven by the thread that calls.
-pub(super) struct Link {
+#[derive(Debug)]
+pub struct Link {
     client: Client,
     address: String,
     runtime: tokio::runtime::Runtime,
 }
 
 impl Link {
-    pub(super) fn to(address: &str) -> anyhow::Result<Self> {
+    pub fn to(address: &str) -> anyhow::Result<Self> {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         Ok(Self {
             client: Client::new(ClientOptions::default()),
@@ -111,17 +112,17 @@ impl Link {
     }
 
     /// Sends so many batches, to the queues in turn.
-    pub(super) fn send(&self, feed: &mut Feed, batches: u64) -> anyhow::Result<()> {
+    pub fn send(&self, feed: &mut Feed, batches: u64) -> anyhow::Result<()> {
         (0..batches).try_for_each(|_| self.ask(feed.next_request()).map(drop))
     }
 
     /// Reads all queues side by side from their start to their end, and returns the bytes of the records.
-    pub(super) fn read(&self, feed: &Feed) -> anyhow::Result<u64> {
+    pub fn read(&self, feed: &Feed) -> anyhow::Result<u64> {
         self.read_at(feed, 0..feed.queues, feed.length(), None)
     }
 
     /// The same for the first `length` messages of some queues, and with `pace` at most so many in a second.
-    pub(super) fn read_at(
+    pub fn read_at(
         &self,
         feed: &Feed,
         queues: std::ops::Range<u64>,

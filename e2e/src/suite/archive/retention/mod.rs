@@ -2,9 +2,8 @@
 //!
 //! **Invariant:** a message counts as read from the bucket only after every member has deleted its log file.
 
-pub(in crate::suite) mod aging;
-mod cost;
-mod feed;
+pub mod aging;
+pub mod feed;
 mod mixed;
 mod readers;
 mod uses;
@@ -13,12 +12,10 @@ use super::Test;
 use crate::bucket::Store;
 use std::time::Duration;
 
-pub use cost::{RetentionOptions, compare_retention};
-
 /// The size of log files in [`super::lab::Lab::manifest`].
 const FILE_BYTES: u64 = 1 << 20;
 /// Far longer than the volumes keep the log.
-const LONG: [&str; 2] = ["--retention", "400d"];
+pub const LONG: [&str; 2] = ["--retention", "400d"];
 
 /// The longest first: they run side by side.
 pub(in crate::suite) const CORE: &[Test] = &[

@@ -24,19 +24,18 @@ final class RocketMqClient implements Client {
     private final DefaultMQProducer producer;
 
     RocketMqClient(Settings settings, Consumer<byte[]> receiver) throws Exception {
-        System.setProperty("tls.enable", "true");
-        System.setProperty("tls.test.mode.enable", "false");
-        System.setProperty("tls.client.authServer", "true");
-        System.setProperty("tls.client.trustCertPath", settings.ca());
-        Settings.Login login = settings.application();
-        RPCHook signer = new AclClientRPCHook(new SessionCredentials(login.user(), login.password()));
-
+        RPCHook signer = settings.isSecured() ? secure(settings) : null;
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(GROUP, signer);
+        producer = new DefaultMQProducer(GROUP, signer);
+        if (settings.isSecured()) {
+            consumer.setMqClientApiTimeout(TIMEOUT_MILLIS);
+            producer.setMqClientApiTimeout(TIMEOUT_MILLIS);
+            producer.setSendMsgTimeout(TIMEOUT_MILLIS);
+            // The listener takes what a pull returned at once, as a poll of Kafka does.
+            consumer.setConsumeMessageBatchMaxSize(consumer.getPullBatchSize());
+        }
         consumer.setNamesrvAddr(settings.servers());
-        consumer.setMqClientApiTimeout(TIMEOUT_MILLIS);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        // The listener takes what a pull returned at once, as a poll of Kafka does.
-        consumer.setConsumeMessageBatchMaxSize(consumer.getPullBatchSize());
         consumer.subscribe(TOPIC, "*");
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
             messages.forEach(message -> receiver.accept(message.getBody()));
@@ -44,16 +43,22 @@ final class RocketMqClient implements Client {
         });
         consumer.start();
 
-        producer = new DefaultMQProducer(GROUP, signer);
         producer.setNamesrvAddr(settings.servers());
-        producer.setMqClientApiTimeout(TIMEOUT_MILLIS);
-        producer.setSendMsgTimeout(TIMEOUT_MILLIS);
         if (settings.lingerMillis() > 0) {
             producer.setAutoBatch(true);
             producer.batchMaxDelayMs(settings.lingerMillis());
             producer.batchMaxBytes(BATCH_BYTES);
         }
         producer.start();
+    }
+
+    private static RPCHook secure(Settings settings) {
+        System.setProperty("tls.enable", "true");
+        System.setProperty("tls.test.mode.enable", "false");
+        System.setProperty("tls.client.authServer", "true");
+        System.setProperty("tls.client.trustCertPath", settings.ca());
+        Settings.Login login = settings.application();
+        return new AclClientRPCHook(new SessionCredentials(login.user(), login.password()));
     }
 
     @Override

@@ -1,0 +1,308 @@
+//! The generated parts of the README and of the page on performance. Pure.
+//!
+//! **Invariant:** every table is followed by how it was measured, and by whatever went wrong meanwhile.
+
+use super::{SYSTEMS, bars, curves, label, rows, title};
+use crate::results::Figure::{
+    self, AnonymousMib, CallsPerMessage, ConsumedPerSecond, CorePercent, CpuMicrosPerMessage,
+    FailedSends, Failures, GapMillis, Kib, Lost, MessagesPerSecond, Mib, MibPerSecond, Millis,
+    P50Micros, P99Micros, PauseMillis, RequestsPerHour, ResidentMib, TopicsPerSecond,
+    WakeUpsPerMessage, WakeUpsPerSecond,
+};
+use crate::results::{JAVA, Method, OURS, Results, Row, family, number};
+use std::collections::BTreeSet;
+
+/// A family of scenarios, its heading, what it measures, and the figures that the page shows.
+type Section = (&'static str, &'static str, &'static str, &'static [Figure]);
+
+const SECTIONS: &[Section] = &[
+    (
+        "group",
+        "A group of three",
+        "A group of three in plaintext, with two acknowledgements and otherwise default settings, under the default Java producer and push\n\
+         consumer. Costs are those of all servers, NameServers and controllers included. Latency is end to end.",
+        &[
+            CorePercent,
+            WakeUpsPerSecond,
+            CpuMicrosPerMessage,
+            WakeUpsPerMessage,
+            CallsPerMessage,
+            P50Micros,
+            P99Micros,
+        ],
+    ),
+    (
+        "secured",
+        "With TLS and credentials",
+        "Three members, two acknowledgements, TLS and credentials, and each system's official client. RocketMQ's producer batches as Kafka's\n\
+         does, with `autoBatch`, which is not its default. Latency is end to end.",
+        &[MessagesPerSecond, CpuMicrosPerMessage, P99Micros],
+    ),
+    (
+        "unbatched",
+        "Secured, with the default producer",
+        "A group of three with TLS and credentials. Each message is a request.",
+        &[MessagesPerSecond, CpuMicrosPerMessage, P99Micros],
+    ),
+    (
+        "containers",
+        "Under a container's limits",
+        "Three members with TLS, credentials and batching producers. Each broker has half a core and 256 MiB.",
+        &[MessagesPerSecond, CpuMicrosPerMessage, P99Micros],
+    ),
+    (
+        "backlog",
+        "Reading a backlog",
+        "Pulls of a backlog that was just written to one broker, at default settings.",
+        &[MessagesPerSecond, CpuMicrosPerMessage],
+    ),
+    (
+        "catch-up",
+        "Sends beside a reader from disk",
+        "One broker takes 10,000 sends a second while a consumer catches up. A lower `coldReadCpuPercent` protects sends further, and slows\n\
+         the consumer.",
+        &[P99Micros, ConsumedPerSecond],
+    ),
+    (
+        "laptop",
+        "A cluster on a laptop",
+        "A new NameServer, broker and proxy: the time until the first message is consumed, and the memory of all processes at rest.",
+        &[Millis, ResidentMib],
+    ),
+    (
+        "failover",
+        "Failover",
+        "The longest time without an acknowledged send in a group of three, and acknowledged messages that were lost.\n\
+         A strict group waits for every member that is in sync.",
+        &[PauseMillis, Lost],
+    ),
+    (
+        "gaps",
+        "Gaps that applications see",
+        "The worst of the official clients, at default settings. Long gaps are [their own timeouts](failures/forwarding.md#limits).",
+        &[FailedSends, PauseMillis, GapMillis],
+    ),
+    (
+        "loads",
+        "One broker, load by load",
+        "Plaintext loads of `rocketmq bench`. The CPU time is that of the server that takes the load.",
+        &[MessagesPerSecond, CpuMicrosPerMessage],
+    ),
+    (
+        "peers",
+        "One broker beside Kafka and NATS",
+        "Each keeps one copy. “Bulk” is one Kafka client with its much larger default requests.",
+        &[CpuMicrosPerMessage],
+    ),
+    (
+        "floor",
+        "One broker beside the floor",
+        "Sends over 64 connections.",
+        &[MessagesPerSecond, CpuMicrosPerMessage],
+    ),
+    (
+        "security",
+        "Signatures and TLS",
+        "Sends to one broker. Java's warm-up is short here, which favours this project.",
+        &[MessagesPerSecond],
+    ),
+    (
+        "broker",
+        "Footprint and recovery",
+        "One broker. Times are those of a start after a kill, or the delay of the last expired pop.",
+        &[CorePercent, AnonymousMib, Millis, TopicsPerSecond],
+    ),
+    (
+        "keepOrder",
+        "Topics that keep their order",
+        "One broker with `keep.order=true`, beside a build without that feature.",
+        &[MessagesPerSecond],
+    ),
+    (
+        "lite",
+        "Lite topics",
+        "One broker. Java indexes a message after it has responded, so its sends leave out part of their cost.",
+        &[MessagesPerSecond, CpuMicrosPerMessage, Millis],
+    ),
+    (
+        "quotas",
+        "Neighbours and quotas",
+        "One broker with [quotas](operate/quotas.md) and busy neighbours.",
+        &[MessagesPerSecond, P99Micros],
+    ),
+    (
+        "cost",
+        "The cost of durability",
+        "A group of three. Latency is that of sends at a quarter of its highest rate.",
+        &[MessagesPerSecond, P99Micros, PauseMillis],
+    ),
+    (
+        "archive",
+        "The archive",
+        "One broker with an [archive](operate/backup.md) in MinIO on the same host.",
+        &[
+            CpuMicrosPerMessage,
+            P99Micros,
+            RequestsPerHour,
+            Mib,
+            MibPerSecond,
+        ],
+    ),
+    (
+        "retention",
+        "Reading from the bucket",
+        "One broker reads a compacted log from MinIO on the same host, with an empty cache.",
+        &[MibPerSecond, Kib, Mib, P99Micros, AnonymousMib, Millis],
+    ),
+];
+
+pub(super) fn headline(results: &Results) -> String {
+    let (family, _, text, _) = SECTIONS[0];
+    let mut own: Vec<Row> = rows(results, family).into_iter().cloned().collect();
+    for row in &mut own {
+        row.series.retain(|it| [OURS, JAVA].contains(&&*it.name));
+    }
+    let own: Vec<_> = own.iter().collect();
+    let Some(table) = table(&own, &[CorePercent, CpuMicrosPerMessage, P99Micros]) else {
+        return String::new();
+    };
+    let (chart, method) = (
+        bar_chart(results, "docs/"),
+        method(results, family, &mut String::new()),
+    );
+    format!("{chart}{text}\n\n{table}\n\n{method}\n\n")
+}
+
+pub(super) fn page(results: &Results) -> String {
+    let (mut parts, mut host) = (vec![bar_chart(results, "")], String::new());
+    for &(family, heading, text, figures) in SECTIONS {
+        let mut own = rows(results, family);
+        own.retain(|row| !row.name.ends_with("at an equal rate"));
+        let Some(table) = table(&own, figures) else {
+            continue;
+        };
+        let chart = if family == "secured" && curves::draw(results).is_some() {
+            "![End-to-end p99 against the rate](latency.svg)\n\n"
+        } else {
+            ""
+        };
+        let method = method(results, family, &mut host);
+        parts.push(format!(
+            "## {heading}\n\n{text}\n\n{chart}{table}\n\n{method}\n\n"
+        ));
+    }
+    parts.concat()
+}
+
+fn bar_chart(results: &Results, folder: &str) -> String {
+    let link =
+        |_| format!("![Server CPU per message, by load and system]({folder}performance.svg)\n\n");
+    bars::draw(results).map(link).unwrap_or_default()
+}
+
+/// Contenders have a column each, unless there are too many of them.
+fn table(rows: &[&Row], figures: &[Figure]) -> Option<String> {
+    let (mut seen, all) = (BTreeSet::new(), rows.iter().flat_map(|row| &row.series));
+    let mut names: Vec<_> = all
+        .map(|it| &*it.name)
+        .filter(|it| seen.insert(*it))
+        .collect();
+    names.sort_by_key(|name| {
+        SYSTEMS
+            .iter()
+            .take_while(|it| !name.starts_with(it.0))
+            .count()
+    });
+    let (is_wide, has_ratio) = (names.len() <= 4, names.starts_with(&[OURS, JAVA]));
+    let mut head = vec![String::new(); 2];
+    if is_wide {
+        head.extend(names.iter().map(|name| label(name)));
+        head.extend(has_ratio.then(|| "Ratio to Apache".to_owned()));
+    } else {
+        head.push("Measured".to_owned());
+    }
+    let rule = vec!["---".to_owned(); head.len()];
+    let mut lines = vec![head, rule];
+    for row in rows {
+        let mut first = title(row);
+        for &figure in figures {
+            // A fixed rate is in the row's name, and latency at the highest only measures a queue.
+            let says_nothing = match figure {
+                MessagesPerSecond => row.rate.is_some(),
+                P99Micros => row.name == crate::results::HIGHEST,
+                _ => false,
+            };
+            let cell = |name: &str| row.of(name)?.cell(figure);
+            let named = names
+                .iter()
+                .filter_map(|name| Some(format!("{}: {}", label(name), cell(name)?)));
+            let named: Vec<_> = named.collect();
+            if says_nothing || named.is_empty() {
+                continue;
+            }
+            let mut line = vec![std::mem::take(&mut first), figure.title().to_owned()];
+            if is_wide {
+                line.extend(names.iter().map(|name| cell(name).unwrap_or_default()));
+                let ratio = row.ratio(OURS, JAVA, figure).map(number);
+                line.extend(has_ratio.then(|| ratio.unwrap_or_default()));
+            } else {
+                line.push(named.join("; "));
+            }
+            lines.push(line);
+        }
+    }
+    let lines: Vec<_> = lines
+        .iter()
+        .map(|it| format!("| {} |", it.join(" | ")))
+        .collect();
+    (lines.len() > 2).then(|| lines.join("\n"))
+}
+
+/// Names the host only if it is not `last_host`.
+fn method(results: &Results, wanted: &str, last_host: &mut String) -> String {
+    let (mut lines, mut notes) = (Vec::new(), Vec::new());
+    for (_, measured) in results.iter().filter(|(name, _)| family(name) == wanted) {
+        let Method {
+            host,
+            is_release,
+            seconds,
+            options,
+            ..
+        } = &measured.method;
+        let series = measured.rows.iter().flat_map(|row| &row.series);
+        let runs = match series.map(|it| it.runs.len()).max() {
+            Some(count @ 2..) => format!("Median and range of {count} runs"),
+            _ => "One run".to_owned(),
+        };
+        let length = seconds.map(|it| format!(" of {it} s")).unwrap_or_default();
+        let command = format!("cargo xtask bench {wanted} {}", options.join(" "));
+        let build = if *is_release {
+            "the release build"
+        } else {
+            "a binary that is not a release build"
+        };
+        lines.push(format!(
+            "{runs}{length} with {build}, by `{}`.",
+            command.trim_end()
+        ));
+        if host != last_host {
+            lines.push(format!("Servers and clients share {host}."));
+            last_host.clone_from(host);
+        }
+        for row in &measured.rows {
+            notes.extend(row.notes.iter().map(|note| format!("{}.", label(note))));
+            for series in row.series.iter().filter(|it| !row.is_sustained(&it.name)) {
+                let what = if series.value(Failures) > Some(0.0) {
+                    "had failures"
+                } else {
+                    "fell behind"
+                };
+                notes.push(format!("{}: {} {what}.", title(row), label(&series.name)));
+            }
+        }
+    }
+    let mut seen = BTreeSet::new();
+    lines.extend(notes);
+    lines.retain(|line| seen.insert(line.clone()));
+    lines.join("\n")
+}

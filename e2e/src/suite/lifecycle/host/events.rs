@@ -155,6 +155,11 @@ impl Site {
         Ok(())
     }
 
+    pub(super) fn kill_controller(&self) -> anyhow::Result<()> {
+        let owner = fs::read_to_string(self.folder().join("controller-0/process.lock"))?;
+        signal(owner.trim().parse()?, Signal::KILL)
+    }
+
     /// Every request to the bucket fails, until each group has taken a send and reports the failure.
     pub(super) fn lose_bucket(&self, link: &Path) -> anyhow::Result<()> {
         let folder = fs::read_link(link)?;

@@ -198,6 +198,8 @@ impl Host {
             // The previous release leaves this to the administrator.
             Change::RemoveReplica if to.is_earlier => {
                 let forget = self.site.hand_over()?;
+                // That release could otherwise elect the replica while both stop, and then wait for it for ever.
+                self.site.kill_controller()?;
                 self.restart(to, attempt)?;
                 forget.iter().try_for_each(|line| self.site.command(line))?;
             }

@@ -18,7 +18,7 @@ use crate::{
     replication,
     retention::Retentions,
     send::Sends,
-    shared::{Pulse, Registry, Shared},
+    shared::{Registry, Shared},
     timer::Timers,
     transaction::Transactions,
     users::Users,
@@ -49,7 +49,7 @@ pub(crate) struct Features {
     /// Queues of topics on all brokers.
     pub(crate) routes: Routes,
     /// The last run of the housekeeping loop.
-    pub(crate) pulse: Pulse,
+    pub(crate) pulse: parking_lot::Mutex<std::time::Instant>,
 }
 
 impl std::fmt::Debug for Features {

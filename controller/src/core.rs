@@ -9,10 +9,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Instant};
 use parking_lot::Mutex;
 use rmq_controller_fsm::{
     Detector, State,
-    detector::{Heartbeat, LastHeard},
+    detector::{ConnectionId, Heartbeat, LastHeard},
     settings_of,
 };
-use rmq_net::{Client, admission::Admission};
+use rmq_net::{Client, Connection, admission::Admission};
 use rmq_raft::{Leadership, Node, NotConfirmed};
 use rmq_types::{Clock, Moment, Timestamp};
 use tokio::sync::Notify;
@@ -101,6 +101,15 @@ impl Core {
             heard.note(received, state, heartbeat);
             self.releases.note(received, state, heartbeat);
         });
+    }
+
+    /// Tells the detector of a connection that its peer has closed.
+    pub(crate) fn closed(&self, conn: &Connection) {
+        if conn.ended_by_peer() {
+            let (now, id) = (self.now(), ConnectionId(conn.id().0));
+            let _ = self.leading(|detector, state| detector.closed(now, state, id));
+            self.due.notify_one();
+        }
     }
 
     /// Begins or ends the lead as the node's leadership did; true if a new one began.

@@ -39,13 +39,9 @@ pub(crate) async fn run(core: Arc<Core>) {
             sleep(TICK).await;
         };
         tokio::select! {
-                    changed = leaderships.changed() => {
-                        if changed.is_err() {
-                            return;
-                        }
-                    }
-        () = tick => {}
-        () = core.due.notified() => {}
+            Ok(()) = leaderships.changed() => {}
+            () = tick => {}
+            () = core.due.notified() => {}
         }
     }
 }

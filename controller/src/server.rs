@@ -6,7 +6,6 @@
 use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use rmq_controller_fsm::detector::ConnectionId;
 use rmq_net::admission::{Admission, AdmissionError};
 use rmq_net::{
     BindError, Client, ClientOptions, Connection, IoThreads, ListenOptions, Listener, Outbox,
@@ -301,14 +300,6 @@ impl Service for Port {
     }
 
     fn closed(&self, conn: &Arc<Connection>) {
-        if conn.ended_by_peer() {
-            let (now, id) = (self.core.now(), ConnectionId(conn.id().0));
-            let closed = self
-                .core
-                .leading(|detector, state| detector.closed(now, state, id));
-            if closed.is_ok() {
-                self.core.due.notify_one();
-            }
-        }
+        self.core.closed(conn);
     }
 }

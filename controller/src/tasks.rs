@@ -3,10 +3,8 @@
 //! **Invariant:** at most [`TASKS_MAX`] run; more are refused, and the caller says "busy". All of them
 //! end when this is dropped.
 
-use std::{future::Future, sync::Arc};
-
 use parking_lot::Mutex;
-use tokio::{runtime::Handle, sync::Semaphore, task::JoinSet};
+use tokio::{runtime::Handle, task::JoinSet};
 
 const TASKS_MAX: usize = 8192;
 
@@ -14,7 +12,6 @@ const TASKS_MAX: usize = 8192;
 #[derive(Debug)]
 pub(crate) struct Tasks {
     runtime: Handle,
-    permits: Arc<Semaphore>,
     running: Mutex<JoinSet<()>>,
 }
 
@@ -22,29 +19,23 @@ impl Tasks {
     pub(crate) fn new(runtime: Handle) -> Self {
         Self {
             runtime,
-            permits: Arc::new(Semaphore::new(TASKS_MAX)),
             running: Mutex::default(),
         }
     }
 
     /// Runs `work`; false if too much runs.
     pub(crate) fn run(&self, work: impl Future<Output = ()> + Send + 'static) -> bool {
-        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
-            return false;
-        };
         let mut running = self.running.lock();
         while running.try_join_next().is_some() {}
-        let work = async move {
-            work.await;
-            drop(permit);
-        };
+        if running.len() >= TASKS_MAX {
+            return false;
+        }
         running.spawn_on(work, &self.runtime);
         true
     }
 
     /// Ends everything.
     pub(crate) fn abort(&self) {
-        let mut running = self.running.lock();
-        running.abort_all();
+        self.running.lock().abort_all();
     }
 }

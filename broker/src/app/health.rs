@@ -1,6 +1,6 @@
 //! Whether a running broker is alive and ready.
 
-use std::{sync::Arc, time::Instant};
+use std::sync::Arc;
 
 use rmq_store::NotWritable;
 
@@ -11,6 +11,7 @@ const STALL_UNREADY_SECONDS: i64 = 30;
 
 /// And after which it is not alive. Much later: a restart cures no slow disk, and has to read the log from it.
 const STALL_DEAD_SECONDS: i64 = 300;
+const SILENCE_DEAD_SECONDS: u64 = 30;
 
 /// Answers health questions about a running broker.
 #[derive(Clone, Debug)]
@@ -103,13 +104,11 @@ fn live(features: &Features) -> Result<(), String> {
     check_appends(shared, STALL_DEAD_SECONDS)?;
     // The loop takes the locks of waiting pulls and sends: one that nobody gives back stops it. While
     // the broker stops it has ended on purpose.
-    match features.pulse.silence(Instant::now()) {
-        Some(silent) if !shared.role.is_stopping() => Err(format!(
-            "the housekeeping loop has not run for {} s",
-            silent.as_secs()
-        )),
-        _ => Ok(()),
+    let silent = features.pulse.lock().elapsed().as_secs();
+    if silent >= SILENCE_DEAD_SECONDS && !shared.role.is_stopping() {
+        return Err(format!("the housekeeping loop has not run for {silent} s"));
     }
+    Ok(())
 }
 
 /// Who hangs in an append takes no other send, and answers nobody if it is an io thread.

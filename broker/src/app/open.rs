@@ -43,7 +43,7 @@ use crate::{
     retention::Retentions,
     send::Sends,
     shared::{
-        HistoryUpkeep, OwnFields, Peers, Process, Promotion, Pulse, Reads, Registrar, Registry,
+        HistoryUpkeep, OwnFields, Peers, Process, Promotion, Reads, Registrar, Registry,
         ReplicatedTable, RoleState, Shared, Subsystem as _, Tables, Workers, Writes,
         access::Access,
         change_log::{ChangeLog, old_queues::OldQueues, snapshot::replace_tables},
@@ -319,7 +319,7 @@ fn open_features(
         cut_overs,
         integrity: Arc::new(Integrity::open(shared.clone(), folder)),
         forwarding,
-        pulse: Pulse::new(Instant::now()),
+        pulse: Instant::now().into(),
         routes: Routes::new(Client::secured(shared.peers.tls.client_security())),
     }))
 }

@@ -24,7 +24,7 @@ const OWN_PAGE_BYTES: usize = 1 << 20;
 
 /// The loop; ends when its task is cancelled.
 pub(crate) async fn run(features: Arc<Features>) {
-    let tempo = &features.shared.process.tempo;
+    let (shared, tempo) = (&features.shared, &features.shared.process.tempo);
     tempo.stir();
     let (mut ticked, mut slow_due) = (Instant::now(), Instant::now() + SLOW);
     let mut offsets_due = 0i64;
@@ -33,27 +33,21 @@ pub(crate) async fn run(features: Arc<Features>) {
     let mut writing: Option<JoinHandle<()>> = None;
     loop {
         tempo.fade();
-        answer_overdue(&features);
-        send_postponed_notices(&features.shared);
-        features.integrity.check(&features.shared.store);
-        features.pulse.beat(Instant::now());
-        let now = features.shared.now();
+        let now = shared.now();
+        let next_pull = features.pulls.expire(now);
+        answer_overdue(shared);
+        features.integrity.check(&shared.store);
+        *features.pulse.lock() = Instant::now();
         if let Some(done) = writing.take_if(|writing| writing.is_finished())
             && let Err(error) = done.await
         {
             tracing::error!(%error, "writing the metadata tables panicked");
         }
-        let retries =
-            written_at.elapsed() >= RETRY && features.shared.tables.health().fault().is_some();
+        let retries = written_at.elapsed() >= RETRY && shared.tables.health().fault().is_some();
         // Rather before a rest than late.
         let early = i64::from(tempo.rests()) * REST.as_millis() as i64;
         if writing.is_none() && (now.millis() + early >= offsets_due || retries) {
-            let period = features
-                .shared
-                .settings
-                .get()
-                .flush_consumer_offset_interval
-                .get();
+            let period = shared.settings.get().flush_consumer_offset_interval.get();
             offsets_due = now.millis().saturating_add(period);
             written_at = Instant::now();
             let features = Arc::clone(&features);
@@ -72,36 +66,23 @@ pub(crate) async fn run(features: Arc<Features>) {
             expire(&features.shared);
             features.shared.stats.sample(now);
         }
-        if has_work_soon(&features) {
+        if next_pull.is_some_and(|at| at <= now.plus_millis(REST.as_millis() as i64))
+            || shared.writes.parked.len() + shared.process.workers.queued() > 0
+            || shared.tables.offsets().has_new_start()
+            || shared.store.has_damage()
+        {
             tempo.stir();
         }
         tempo.tick(&mut ticked).await;
     }
 }
 
-/// Whether something may fall due during a rest.
-fn has_work_soon(features: &Features) -> bool {
-    let shared = &features.shared;
-    let soon = shared.now().millis() + REST.as_millis() as i64;
-    features
-        .pulls
-        .next_deadline()
-        .is_some_and(|at| at.millis() <= soon)
-        || shared.writes.parked.len() + shared.process.workers.queued() > 0
-        || shared.tables.offsets().has_new_start()
-        || shared.store.has_damage()
-}
-
-fn answer_overdue(features: &Arc<Features>) {
-    let now = features.shared.now();
-    features.pulls.expire(now);
-    let late = features.shared.writes.parked.take_expired(now);
+/// Answers the sends whose time is up, and sends the notices that were postponed.
+fn answer_overdue(shared: &Arc<Shared>) {
+    let late = shared.writes.parked.take_expired(shared.now());
     if !late.is_empty() {
-        commit::answer_late(&features.shared, late);
+        commit::answer_late(shared, late);
     }
-}
-
-fn send_postponed_notices(shared: &Shared) {
     let groups = shared.sessions.consumers().take_postponed();
     for group in groups {
         shared.process.tempo.stir();

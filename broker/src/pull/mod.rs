@@ -197,12 +197,9 @@ impl Pulls {
         });
     }
 
-    /// Answers the pulls whose time is up.
-    pub(crate) fn expire(&self, now: Timestamp) {
+    /// Answers the pulls whose time is up, and returns the next deadline.
+    pub(crate) fn expire(&self, now: Timestamp) -> Option<Timestamp> {
         self.answer(|holds| holds.expire(now));
-    }
-
-    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
         self.holds.lock().next_deadline()
     }
 

@@ -85,13 +85,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut ticked = Instant::now();
     loop {
         shared.process.tempo.tick(&mut ticked).await;
-        let is_settled = replication.admits()
-            || replication
-                .metadata
-                .taking
-                .try_lock()
-                .is_some_and(|it| it.whole_of == Some(replication.epoch()));
-        if !is_settled {
+        // A member that is still finding its role or its tables does not rest.
+        let taking = &replication.metadata.taking;
+        let whole_of = taking.try_lock().and_then(|it| it.whole_of);
+        if !replication.admits() && whole_of != Some(replication.epoch()) {
             shared.process.tempo.stir();
         }
         if !replication.is_somebody() {
@@ -122,7 +119,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let end = shared
             .store
             .max_queue_offset(&replication.metadata.topic, 0);
-        if !replication.is_master() && end.unwrap_or(0) == replication.metadata.taking.lock().next {
+        if !replication.is_master() && end.unwrap_or(0) == taking.lock().next {
             continue;
         }
         let (shared, replication) = (Arc::clone(&shared), Arc::clone(&replication));

@@ -8,7 +8,7 @@
 //! | this member's role, also during a migration | `role`, `capabilities`, `registrar` |
 //! | reading queues | `elsewhere`, `retention`, `damage`, `cold`, `filter`, `light`, `cursor` |
 //! | appending | `commit`, `copy`, `own_fields`, `new_messages` |
-//! | running the features | `subsystem`, `work`, `scheduler`, `tempo`, `pulse`, `tally` |
+//! | running the features | `subsystem`, `work`, `scheduler`, `tempo`, `tally` |
 //!
 //! Quotas, retention, light queues and migration have here only what other features must obey. Their handlers and
 //! background work are in their own folders.
@@ -37,7 +37,6 @@ mod new_messages;
 mod optional_table;
 pub(crate) mod order;
 mod own_fields;
-mod pulse;
 pub(crate) mod readers;
 pub(crate) mod registrar;
 mod replicated;
@@ -86,7 +85,6 @@ pub(crate) use history::{History, HistoryUpkeep};
 pub(crate) use new_messages::{NewMessage, NewMessages};
 pub(crate) use optional_table::OptionalTable;
 pub(crate) use own_fields::OwnFields;
-pub(crate) use pulse::Pulse;
 pub(crate) use registrar::Registrar;
 pub(crate) use replicated::{FileState, NEXT_PAGE_FIELD, PAGE_FIELD, ReplicatedTable};
 pub(crate) use request::{Call, KeptCall};

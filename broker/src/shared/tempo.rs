@@ -32,9 +32,7 @@ impl Tempo {
 
     /// Counts a tick. Only one loop calls this.
     pub(crate) fn fade(&self) {
-        let _ = self
-            .quick_ticks
-            .fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1));
+        self.quick_ticks.fetch_sub(u8::from(!self.rests()), SeqCst);
     }
 
     pub(crate) fn rests(&self) -> bool {
@@ -46,11 +44,8 @@ impl Tempo {
         let stirred = self.stirred.notified();
         // During long work, a stir may have come and faded.
         let rests = self.rests() && last.elapsed() < 3 * TICK;
-        if !rests
-            || timeout_at(next_tick(REST).deadline(), stirred)
-                .await
-                .is_ok()
-        {
+        let until = next_tick(REST).deadline();
+        if !rests || timeout_at(until, stirred).await.is_ok() {
             next_tick(TICK).await;
         }
         *last = Instant::now();

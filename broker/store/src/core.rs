@@ -101,7 +101,7 @@ pub(crate) struct Core {
     pub(crate) next: Mutex<Option<Arc<Segment>>>,
     pub(crate) preparer: Bell,
     pub(crate) flusher: Bell,
-    pub(crate) checksummer: Bell,
+    pub(crate) hasher: Bell,
     pub(crate) indexer: Bell,
     /// Percent in use of the fuller disk, the folder's or the log's, as last seen.
     pub(crate) disk_used: AtomicU8,
@@ -173,7 +173,7 @@ impl Core {
             next: Mutex::new(None),
             preparer: Bell::default(),
             flusher: Bell::default(),
-            checksummer: Bell::default(),
+            hasher: Bell::default(),
             indexer: Bell::default(),
             disk_used: AtomicU8::new(0),
             log_disk_used: AtomicU8::new(0),
@@ -285,9 +285,7 @@ impl Core {
     pub(crate) fn appended(&self, end: u64) {
         self.listener.appended(CommitLogOffset::new(end));
         fence(Ordering::SeqCst);
-        for bell in self.bells() {
-            bell.reached(end);
-        }
+        self.bells().into_iter().for_each(|bell| bell.reached(end));
     }
 
     /// After a cut: the threads wait for offsets of the log as it was.
@@ -296,12 +294,7 @@ impl Core {
     }
 
     fn bells(&self) -> [&Bell; 4] {
-        [
-            &self.flusher,
-            &self.preparer,
-            &self.checksummer,
-            &self.indexer,
-        ]
+        [&self.flusher, &self.preparer, &self.hasher, &self.indexer]
     }
 
     /// Adds the file that follows the last one, made ahead or made now, to the chain. The lock is held

@@ -393,7 +393,7 @@ impl<'a> Scan<'a> {
                 .integrity
                 .charge(self.outcome.bytes + self.rejected_bytes);
             // It refills the allowance.
-            self.core.checksummer.reached(u64::MAX);
+            self.core.hasher.reached(u64::MAX);
         }
         if !self.outcome.messages.is_empty() {
             self.outcome.status = ReadStatus::Found;

@@ -119,7 +119,7 @@ impl Stop {
 }
 
 /// The running threads.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Threads {
     stop: Arc<Stop>,
     handles: Vec<JoinHandle<()>>,
@@ -128,11 +128,7 @@ pub(crate) struct Threads {
 impl Threads {
     /// Starts them.
     pub(crate) fn start(core: &Arc<Core>) -> io::Result<Self> {
-        let stop = Arc::new(Stop::default());
-        let mut threads = Self {
-            stop,
-            handles: Vec::new(),
-        };
+        let mut threads = Self::default();
         threads.spawn("store-flush", core, flush_loop)?;
         threads.spawn("store-prepare", core, prepare::run)?;
         threads.spawn("store-upkeep", core, upkeep_loop)?;
@@ -276,7 +272,7 @@ fn checksum_loop(core: &Core, stop: &Stop) {
             aging = (Instant::now(), core.end());
         }
         let rests = is_quiet && core.integrity.has_full_allowance();
-        let has_rested = rests && !core.checksummer.wait(&core.log_end, end + 1, REST);
+        let has_rested = rests && !core.hasher.wait(&core.log_end, end + 1, REST);
         pause = if has_rested { Duration::ZERO } else { step };
     }
 }

@@ -40,7 +40,7 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
     }
     if !call.conn.is_open() {
         // It was closed before it was heard.
-        closed(core, call);
+        core.closed(&call.conn);
     }
     if !call.wants_reply && heartbeat.ours.is_some() {
         // The copy over the silent connection earns no lease, so it needs no round.
@@ -83,15 +83,6 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
         }
         None => response,
     })
-}
-
-/// A connection was closed by its peer.
-pub(crate) fn closed(core: &Core, call: &Call) {
-    if call.conn.ended_by_peer() {
-        let (now, id) = (core.now(), ConnectionId(call.conn.id().0));
-        let _ = core.leading(|detector, state| detector.closed(now, state, id));
-        core.due.notify_one();
-    }
 }
 
 fn read(call: &Call) -> Result<Heartbeat, Refusal> {

@@ -196,10 +196,13 @@ impl<D: Driver> Player<'_, D> {
 
     /// Has a change applied, and returns whether the administrator had to accept a loss.
     fn insist(&mut self, change: Change, to: Shape) -> anyhow::Result<bool> {
+        // Behind a barrier, fewer queues take nothing away: only the pause of producers is confirmed.
+        let only_pauses = to.keeps_order && matches!(change, Change::RemoveQueues(_));
+        let drains = change.drains() && !only_pauses;
         let mut attempt = Attempt::First;
         loop {
             let reason = match self.driver.change(change, &to, attempt)? {
-                Outcome::Applied => return Ok(attempt == Attempt::Confirmed),
+                Outcome::Applied => return Ok(attempt == Attempt::Confirmed && !only_pauses),
                 Outcome::Unserved => return Ok(true),
                 Outcome::Held(reason) => reason,
             };
@@ -212,12 +215,12 @@ impl<D: Driver> Player<'_, D> {
                 "the confirmed change is held: {reason}"
             );
             // A drain may end at any time, and on one broker group before the others.
-            if change.drains() {
+            if drains {
                 self.model.change(change, to, false);
             }
             check(self.driver.clients(), &mut self.model)
                 .with_context(|| format!("while the change is held ({reason})"))?;
-            attempt = if attempt == Attempt::First && change.drains() {
+            attempt = if attempt == Attempt::First && drains {
                 self.catch_up()?;
                 Attempt::Drained
             } else {

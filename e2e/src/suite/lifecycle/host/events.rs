@@ -156,7 +156,7 @@ impl Site {
     }
 
     pub(super) fn kill_controller(&self) -> anyhow::Result<()> {
-        let owner = fs::read_to_string(self.folder().join("controller-0/process.lock"))?;
+        let owner = fs::read_to_string(self.folder().join("controller-0/data/process.lock"))?;
         signal(owner.trim().parse()?, Signal::KILL)
     }
 

@@ -143,15 +143,8 @@ impl Core {
         &self,
         act: impl FnOnce(&mut Detector, &State) -> T,
     ) -> Result<(Leadership, T), Refusal> {
-        let mut lead = self.lead.lock();
-        let leadership = self.node.leadership();
-        match lead.as_mut() {
-            Some(lead) if Some(lead.leadership) == leadership => {
-                let result = self.node.state(|state| act(&mut lead.detector, state));
-                Ok((lead.leadership, result))
-            }
-            _ => Err(self.not_leader()),
-        }
+        let leadership = self.node.leadership().ok_or_else(|| self.not_leader())?;
+        Ok((leadership, self.still_leading(leadership, act)?))
     }
 
     /// The same, if the leadership is still that one.

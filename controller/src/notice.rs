@@ -62,8 +62,7 @@ pub(crate) fn ask_reports(
     brokers: &BTreeSet<BrokerId>,
     round: u64,
 ) {
-    let view = core.node.state(|state| state.view(group));
-    let Some(view) = view else {
+    let Some(view) = core.node.state(|state| state.view(group)) else {
         return;
     };
     let asked = view.members.iter().filter(|(id, _)| brokers.contains(*id));
@@ -72,10 +71,7 @@ pub(crate) fn ask_reports(
             broker_name: group.as_str().to_owned().into(),
             round: round as i64,
         };
-        send(
-            core,
-            address.clone(),
-            Command::oneway(REPORT_NOW).with_header(&header),
-        );
+        let command = Command::oneway(REPORT_NOW).with_header(&header);
+        send(core, address.clone(), command);
     }
 }

@@ -43,8 +43,7 @@ pub(crate) struct Others(Mutex<BTreeMap<u64, Seen>>);
 
 impl Others {
     fn note(&self, id: u64, seen: Seen) {
-        let mut all = self.0.lock();
-        all.insert(id, seen);
+        self.0.lock().insert(id, seen);
     }
 
     /// The newest format that a controller reads, if it answered lately.

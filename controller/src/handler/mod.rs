@@ -61,10 +61,8 @@ pub(crate) fn unsupported(opaque: i32, code: i32) -> Command {
 
 async fn raft(core: &Core, call: &Call) -> Handled {
     let answer = core.node.serve(call.code, &call.ext, &call.body).await;
-    match answer {
-        Ok(body) => Ok(call.success().with_body(body)),
-        Err(remark) => Err(Refusal::new(response_code::SYSTEM_ERROR, remark)),
-    }
+    let body = answer.map_err(|remark| Refusal::new(response_code::SYSTEM_ERROR, remark))?;
+    Ok(call.success().with_body(body))
 }
 
 /// Has a command decided, within the time of a request.

@@ -170,6 +170,17 @@ fn run(
                 .push((Some(rate), load.measure(Some(rate), options.turns())?));
         }
     }
+    // Another rate takes other paths, which a settled JVM may have to compile.
+    let compiling = found
+        .by_rate
+        .iter()
+        .filter_map(|it| it.1.value(Figure::CompilerPercent));
+    let most = compiling.fold(0.0, f64::max);
+    if most >= load::COMPILERS_QUIET {
+        found.notes.push(format!(
+            "JIT compilers, the client's included, still used up to {most:.0}% of a core"
+        ));
+    }
     let (is_stable, periods) = (epoch()? == first_epoch, servers.throttled_periods());
     found
         .notes

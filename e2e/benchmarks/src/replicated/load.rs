@@ -21,7 +21,7 @@ const WARMUP_STEP: Duration = Duration::from_secs(4);
 /// How long system calls are counted.
 const COUNT_SECONDS: u32 = 2;
 /// All compilers together count as finished below this percentage of a core.
-const COMPILERS_QUIET: f64 = 10.0;
+pub(super) const COMPILERS_QUIET: f64 = 10.0;
 /// A cost has settled once a step no longer lowers it below this share.
 const SETTLED: f64 = 0.95;
 /// A server may prepare its log for so much longer than a run lasts.

@@ -154,11 +154,16 @@ fn copy(options: &Options, group: &Group) -> anyhow::Result<Row> {
             run(options, group, "send", Figure::MessagesPerSecond)?;
         }
         group.signal(&third.name, [Signal::STOP, Signal::KILL][side])?;
+        // The master is asked, because a request to a member that restarts could wait for longer than the copy takes.
         until_done(LIMIT, "a running copy", || {
-            anyhow::ensure!(
-                side == 0 || end(&third.addr)? > stopped_at,
-                "it has not begun"
-            );
+            let status = group
+                .runtime
+                .block_on(group.admin.ha_status(&master.addr))?;
+            let links = status.ha_connection_info;
+            let copies = links
+                .iter()
+                .any(|it| !it.in_sync && it.slave_ack_offset > stopped_at);
+            anyhow::ensure!(side == 0 || copies, "the master's links: {links:?}");
             Ok(())
         })?;
         let p99 = run(options, group, &pace, goal.figure)?;

@@ -90,7 +90,7 @@ async fn no_acknowledged_message_is_lost_under_a_quorum_with_one_io_thread_or_tw
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn the_last_messages_of_a_burst_become_readable_on_a_spare_replica_without_a_heartbeat() {
     let lines = "inSyncReplicas=2\nallAckInSyncStateSet=false\nslaveReadEnable=true\n\
-        haSendHeartbeatInterval=60000\nhaHousekeepingInterval=600000\n";
+        haSendHeartbeatInterval=60000\nhaHousekeepingInterval=600000\nhaMaxTimeSlaveNotCatchup=300000\n";
     let group = Group::start(3, lines, &[]).await;
     let master = group.in_sync(2).await;
     group.brokers[master].group("G").await;

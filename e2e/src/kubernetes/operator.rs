@@ -98,6 +98,20 @@ pub(super) fn leader(cluster: &KubeCluster) -> anyhow::Result<String> {
     Ok(holder)
 }
 
+/// Deletes the pod of the operator that leads, without a grace period.
+pub(super) fn kill_leader(cluster: &KubeCluster) -> anyhow::Result<()> {
+    let pod = format!("pod/{}", leader(cluster)?);
+    let words = [
+        "-n",
+        NAMESPACE,
+        "delete",
+        &pod,
+        "--force",
+        "--grace-period=0",
+    ];
+    cluster.kubectl(&words).map(drop)
+}
+
 /// Its pods, without those that are ending.
 pub(super) fn pods(cluster: &KubeCluster) -> anyhow::Result<Vec<Value>> {
     let mut pods = cluster.list(NAMESPACE, "pods", "pod-template-hash")?;

@@ -13,16 +13,7 @@ pub(super) fn leader_lost(group: &Group<'_>) -> Found {
     let (cluster, kube) = (&group.cluster, group.cluster.kube);
     let before = cluster.pods()?;
     let leader = operator::leader(kube)?;
-    let words = [
-        "-n",
-        operator::NAMESPACE,
-        "delete",
-        "pod",
-        &leader,
-        "--grace-period=0",
-        "--force",
-    ];
-    kube.kubectl(&words)?;
+    operator::kill_leader(kube)?;
     let started = Instant::now();
     cluster.patch(r#"{"spec":{"nameServer":{"replicas":2}}}"#)?;
     cluster.until(READY, "the edit was carried out", |object| {

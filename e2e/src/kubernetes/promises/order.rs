@@ -32,7 +32,7 @@ pub(super) fn under_load(kube: &KubeCluster) -> Found {
     let group = Group::up_as(kube, "order", (spec, SINGLE))?;
     let owner = Owner(&group.cluster);
     TOPICS.iter().try_for_each(|topic| owner.declare(topic))?;
-    owner.kill_operator()?;
+    operator::kill_leader(kube)?;
     owner.until_listed(&TOPICS, 1, &["broker-0", "broker-1"])?;
     owner.0.admin(&["topic", "create", "java5-plain"])?;
     owner.0.admin(&["group", "create", "java5-plain"])?;
@@ -68,7 +68,7 @@ pub(super) fn under_load(kube: &KubeCluster) -> Found {
     })?;
     load.through("the removal", Duration::ZERO, || {
         owner.until_listed(&TOPICS, 3, &["broker-0"])?;
-        owner.kill_operator()?;
+        operator::kill_leader(kube)?;
         owner.until_groups(1).map(|()| None)
     })?;
     let pause = |topic: &str| PAUSE_MAX * u32::from(topic == REMOTING);
@@ -179,20 +179,6 @@ impl Owner<'_> {
         self.kubectl(&["patch", "rmqt", topic, "--type=merge", "-p", &patch])
     }
 
-    fn kill_operator(&self) -> anyhow::Result<()> {
-        let pod = operator::leader(self.0.kube)?;
-        let words = [
-            "-n",
-            operator::NAMESPACE,
-            "delete",
-            "pod",
-            &pod,
-            "--force",
-            "--grace-period=0",
-        ];
-        self.0.kube.kubectl(&words).map(drop)
-    }
-
     fn until_topic(
         &self,
         topic: &str,
@@ -222,14 +208,14 @@ impl Owner<'_> {
             message(it, "Ready").contains(&word)
         })?;
         self.kubectl(&["annotate", "--overwrite", "rmqt", REMOTING, &word])?;
-        self.kill_operator()?;
+        operator::kill_leader(self.0.kube)?;
         for topic in TOPICS {
             let phase = if topic == LITE { "Waiting" } else { "Draining" };
             self.until_topic(topic, "the slow consumer group is named", |_, order| {
                 order["phase"] == phase && order["blockedBy"] == json!([topic])
             })?;
         }
-        self.kill_operator()
+        operator::kill_leader(self.0.kube)
     }
 
     /// The plan of a scale-in with an edited topic says who would pause.

@@ -124,11 +124,13 @@ pub(super) fn replace(kube: &KubeCluster) -> Found {
     Ok(format!("({said})"))
 }
 
-/// During each of the three copies, the operator, the new member and the master are killed.
+/// The operator, the new member and the master are killed during each copy of one move, and in the other phases of a
+/// second move. One move would not do, because a failover can take the place of its switchover.
 pub(super) fn kills(kube: &KubeCluster) -> Found {
-    kube.own()?;
+    const PHASES: [&str; 3] = [" is starting", " was master", " is leaving"];
+    add_class(kube)?;
     let group = Group::up_as(kube, "kills", (&opened(&light(), 31631), "2/2"))?;
-    let (cluster, namespace) = (&group.cluster, group.cluster.namespace());
+    let cluster = &group.cluster;
     // At the lowest rate, this much takes 20 s to copy.
     cluster.admin(&[
         "send",
@@ -138,31 +140,41 @@ pub(super) fn kills(kube: &KubeCluster) -> Found {
         "100",
     ])?;
     let edit = json!({"storage": {"size": "512Mi", "retainPolicy": "Delete"}, "config": {"haCopyBytesPerSecond": "524288"}});
-    let mut hit = BTreeSet::new();
-    let kill = |status: &Value| {
-        let reason = status["transition"]["reason"].as_str().unwrap_or_default();
-        let copying = reason
-            .split_once(" has copied ")
-            .and_then(|it| it.0.rsplit(' ').next());
-        if let Some(pod) = copying.filter(|pod| hit.insert((*pod).to_owned())) {
-            Container::of(kube, namespace, pod)?.kill()?;
-            Container::of(kube, namespace, &group.master()?)?.kill()?;
-            let leader = operator::leader(kube)?;
-            kube.kubectl(&[
-                "-n",
-                operator::NAMESPACE,
-                "delete",
-                "pod",
-                &leader,
-                "--force",
-            ])?;
-        }
-        Ok(())
-    };
-    let (_, said) = observe(&group, || watch(&group, &edit, kill))?;
-    ensure!(hit.len() == 3, "progress was reported only for {hit:?}");
-    ensure_all(cluster, "broker", "/status/capacity/storage", "512Mi")?;
+    let (mut copies, mut phases) = (BTreeSet::new(), BTreeSet::new());
+    let (_, said) = observe(&group, || {
+        watch(&group, &edit, |reason| {
+            let copying = reason
+                .split_once(" has copied ")
+                .and_then(|it| it.0.rsplit(' ').next());
+            if let Some(pod) = copying.filter(|pod| copies.insert((*pod).to_owned())) {
+                Container::of(kube, cluster.namespace(), pod)?.kill()?;
+                kill_master_and_operator(&group)?;
+            }
+            Ok(())
+        })?;
+        ensure_all(cluster, "broker", "/status/capacity/storage", "512Mi")?;
+        let edit = json!({"storage": {"class": SECOND_CLASS}, "config": null});
+        watch(&group, &edit, |reason| {
+            let phase = PHASES.into_iter().find(|it| reason.contains(it));
+            if phase.is_some_and(|it| phases.insert(it)) {
+                kill_master_and_operator(&group)?;
+                // The temporary member has no process yet as it starts, and none any more as it leaves.
+                let temporary = Container::of(kube, cluster.namespace(), "kills-broker-0-2");
+                drop(temporary.and_then(|it| it.kill()));
+            }
+            Ok(())
+        })
+    })?;
+    ensure!(copies.len() == 3, "only {copies:?} reported progress");
+    ensure!(phases.len() == PHASES.len(), "only {phases:?} were seen");
+    ensure_all(cluster, "broker", "/spec/storageClassName", SECOND_CLASS)?;
     Ok(format!("({said})"))
+}
+
+fn kill_master_and_operator(group: &Group<'_>) -> anyhow::Result<()> {
+    let cluster = &group.cluster;
+    Container::of(cluster.kube, cluster.namespace(), &group.master()?)?.kill()?;
+    operator::kill_leader(cluster.kube)
 }
 
 /// The volumes of controllers and NameServers grow, and then move with what they hold.
@@ -285,7 +297,7 @@ fn unnoticed(group: &Group<'_>, edit: &Value) -> Found {
 fn watch(
     group: &Group<'_>,
     edit: &Value,
-    meanwhile: impl FnMut(&Value) -> anyhow::Result<()>,
+    meanwhile: impl FnMut(&str) -> anyhow::Result<()>,
 ) -> Found {
     let old = uids(&group.cluster)?;
     group
@@ -294,11 +306,11 @@ fn watch(
     follow(group, (&old, 0), meanwhile)
 }
 
-/// Counts the whole copies until the move has ended, with `kept` of the `old` claims.
+/// Counts the whole copies until the move has ended, with `kept` of the `old` claims. `meanwhile` gets its phase.
 fn follow(
     group: &Group<'_>,
     (old, kept): (&BTreeMap<String, Value>, usize),
-    mut meanwhile: impl FnMut(&Value) -> anyhow::Result<()>,
+    mut meanwhile: impl FnMut(&str) -> anyhow::Result<()>,
 ) -> Found {
     let cluster = &group.cluster;
     let (mut whole, mut last) = (BTreeMap::new(), Value::Null);
@@ -335,7 +347,7 @@ fn follow(
                     .progress
                     .say(&format!("{}: {last}", cluster.name()));
             }
-            meanwhile(&status)?;
+            meanwhile(last.as_str().unwrap_or_default())?;
             Ok(now.len() == old.len()
                 && old.values().filter(|uid| exists(uid)).count() == kept
                 && is(&cluster.object()?, "Stable"))

@@ -236,6 +236,14 @@ pub struct PullShape {
     pub once: bool,
 }
 
+impl PullShape {
+    pub(crate) fn check_for_pop(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(!self.sql, "--sql applies only to pull");
+        anyhow::ensure!(!self.once, "--once applies only to pull");
+        Ok(())
+    }
+}
+
 /// Options of `bench route`.
 #[derive(Clone, Debug, Args)]
 pub struct RouteArgs {

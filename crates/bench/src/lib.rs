@@ -65,7 +65,10 @@ pub fn run(args: BenchArgs, security: rmq_net::ClientSecurity) -> Result<()> {
         BenchCommand::Grpc(args) => return report::print(&load::grpc::run(&args)?, output),
         BenchCommand::Send(args) => load::send::run(&args)?,
         BenchCommand::Pull(args) => load::pull::run(&args, load::pull::measure)?,
-        BenchCommand::Pop(args) => load::pull::run(&args, load::pop::measure)?,
+        BenchCommand::Pop(args) => {
+            args.pull.check_for_pop()?;
+            load::pull::run(&args, load::pop::measure)?
+        }
         BenchCommand::Lite(args) => load::lite::run(&args)?,
         BenchCommand::Route(args) => load::route::run(&args)?,
         BenchCommand::Latency(args) => load::latency::run(&args)?,

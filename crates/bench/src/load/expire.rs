@@ -110,7 +110,7 @@ impl Traffic for Taken {
 pub(crate) fn run(args: &ExpireArgs) -> Result<Expiry> {
     let addr = resolve(&args.pull.addr)?;
     let (load, wanted) = (&args.pull.load, args.pull.pull.fill);
-    ensure!(!args.pull.pull.sql, "--sql applies only to pull");
+    args.pull.pull.check_for_pop()?;
     ensure!(
         (1..=1 << 32).contains(&wanted),
         "--fill must be between 1 and 4294967296"

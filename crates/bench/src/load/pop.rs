@@ -205,7 +205,6 @@ impl Traffic for Pops {
 pub(crate) fn measure(args: &PullArgs) -> Result<Report> {
     let addr = resolve(&args.addr)?;
     let (load, message, max) = (&args.load, &args.message, args.pull.max);
-    ensure!(!args.pull.sql, "--sql applies only to pull");
     ensure!(
         (1..=32).contains(&max),
         "--max must be between 1 and 32 for pop"

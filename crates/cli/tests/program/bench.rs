@@ -85,6 +85,22 @@ fn bench_pull_gets_the_messages_that_it_filled_in() {
 }
 
 #[test]
+fn bench_refuses_the_options_of_pulls_for_pops() {
+    let broker = Broker::start();
+    for load in ["pop", "expire"] {
+        for option in ["--sql", "--once"] {
+            let output = broker.bench(&format!("{load} {option} --fill 1 {SHORT}"));
+            let said = String::from_utf8_lossy(&output.stderr);
+            let refusal = format!("{option} applies only to pull");
+            assert!(
+                !output.status.success() && said.contains(&refusal),
+                "{said}"
+            );
+        }
+    }
+}
+
+#[test]
 fn bench_scale_runs_every_kind_of_client_at_both_sizes() {
     let rows = document(&Broker::start().bench("scale -n 7 --rounds 1 --per-connection 2"));
     for (index, kind) in ["pulls", "pops", "connections", "groups"]

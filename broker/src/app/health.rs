@@ -1,6 +1,6 @@
 //! Whether a running broker is alive and ready.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use rmq_store::NotWritable;
 
@@ -102,10 +102,15 @@ fn live(features: &Features) -> Result<(), String> {
         return Err(format!("the store has failed: {reason}"));
     }
     check_appends(shared, STALL_DEAD_SECONDS)?;
-    // The loop takes the locks of waiting pulls and sends: one that nobody gives back stops it. While
-    // the broker stops it has ended on purpose.
-    let silent = features.pulse.lock().elapsed().as_secs();
-    if silent >= SILENCE_DEAD_SECONDS && !shared.role.is_stopping() {
+    let silence = features.pulse.lock().elapsed();
+    check_housekeeping(silence, shared.role.is_stopping())
+}
+
+/// The loop takes the locks of waiting pulls and sends, so a lock that is never released stops it. In a broker that
+/// stops, it has ended on purpose.
+fn check_housekeeping(silence: Duration, is_stopping: bool) -> Result<(), String> {
+    let silent = silence.as_secs();
+    if silent >= SILENCE_DEAD_SECONDS && !is_stopping {
         return Err(format!("the housekeeping loop has not run for {silent} s"));
     }
     Ok(())
@@ -120,4 +125,18 @@ fn check_appends(shared: &Shared, seconds_max: i64) -> Result<(), String> {
         ));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_broker_is_dead_after_half_a_minute_without_housekeeping_unless_it_is_stopping() {
+        let check =
+            |seconds, is_stopping| check_housekeeping(Duration::from_secs(seconds), is_stopping);
+        assert_eq!(check(29, false), Ok(()));
+        assert!(check(30, false).unwrap_err().ends_with("not run for 30 s"));
+        assert_eq!(check(30, true), Ok(()));
+    }
 }

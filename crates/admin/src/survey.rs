@@ -67,6 +67,8 @@ pub struct GroupSight {
     pub decided: Option<ReplicasInfo>,
     /// NameServers that answer and do not know every member at its address.
     pub missing_on: Vec<String>,
+    /// Whether its master refuses writes for a standby's sake. A survey leaves this to whoever asks about the archive.
+    pub is_sealed: bool,
 }
 
 /// A broker.
@@ -116,7 +118,7 @@ impl GroupSight {
     #[must_use]
     pub fn is_writable(&self) -> Option<bool> {
         self.serves(PERM_WRITE, |member| {
-            member.id == MASTER && member.takes_writes()
+            member.id == MASTER && member.takes_writes() && !self.is_sealed
         })
     }
 
@@ -448,6 +450,7 @@ mod tests {
             epoch: None,
             decided: None,
             missing_on: Vec::new(),
+            is_sealed: false,
         }
     }
 

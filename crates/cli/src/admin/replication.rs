@@ -318,6 +318,7 @@ mod tests {
             }),
             absent: Vec::new(),
             missing_on: Vec::new(),
+            is_sealed: false,
         }
     }
 

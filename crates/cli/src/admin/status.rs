@@ -16,6 +16,7 @@ use rmq_admin::{
 };
 use rmq_operator::local::{Columns, group_columns, group_objects, group_status};
 use rmq_operator_api::{BrokerGroupStatus, LogStatus, WaitingStatus};
+use rmq_protocol::body::SealState;
 use rmq_types::{ClusterName, build, system};
 use serde::Serialize;
 
@@ -130,7 +131,7 @@ struct ConsumerGroupView {
 pub(super) async fn run(admin: &AdminClient, args: &StatusArgs, out: Output) -> anyhow::Result<()> {
     let controllers = split_addresses(args.controllers.as_deref().unwrap_or_default());
     let survey = admin.survey_with(args.cluster.as_ref(), &controllers, &[]);
-    let survey = survey.await.map_err(advise)?;
+    let mut survey = survey.await.map_err(advise)?;
     require_permission(&survey)?;
     let scope = match &args.cluster {
         Some(cluster) => Scope::Cluster(cluster.clone()),
@@ -141,7 +142,8 @@ pub(super) async fn run(admin: &AdminClient, args: &StatusArgs, out: Output) -> 
     } else {
         Some(admin.group_lags(&scope).await.map_err(advise)?)
     };
-    let view = view(&survey, lags.as_ref()).with(archives(admin, &survey).await);
+    let archives = archives(admin, &mut survey).await;
+    let view = view(&survey, lags.as_ref()).with(archives);
     let gaps = lags.as_ref().map(Answers::gaps).unwrap_or_default();
     out.answer_with_gaps(&view, &gaps, text)?;
     match view.failures.as_slice() {
@@ -151,8 +153,8 @@ pub(super) async fn run(admin: &AdminClient, args: &StatusArgs, out: Output) -> 
     }
 }
 
-/// The archive of each cluster. A master that has just failed to respond is not waited for again.
-async fn archives(admin: &AdminClient, survey: &Survey) -> BTreeMap<String, ArchiveView> {
+/// The archive of each cluster; marks the sealed groups. A master that has just failed to respond is not waited for again.
+async fn archives(admin: &AdminClient, survey: &mut Survey) -> BTreeMap<String, ArchiveView> {
     let reports = survey.groups.iter().map(|group| async move {
         match group.master().map(|it| (&it.addr, &it.runtime)) {
             Some((addr, Ok(_))) => Report::of(admin.archive_status(addr).await),
@@ -160,8 +162,10 @@ async fn archives(admin: &AdminClient, survey: &Survey) -> BTreeMap<String, Arch
             None => Report::Silent("it has no master".into()),
         }
     });
+    let reports = join_all(reports).await;
     let mut archives = BTreeMap::<String, ArchiveView>::new();
-    for (group, report) in survey.groups.iter().zip(join_all(reports).await) {
+    for (group, report) in survey.groups.iter_mut().zip(reports) {
+        group.is_sealed = report.status().is_some_and(|it| it.seal != SealState::Open);
         let name = group.broker.clone();
         let archive = archives.entry(group.cluster.clone()).or_default();
         archive.groups.push(GroupArchive { name, report });
@@ -512,6 +516,7 @@ mod tests {
             decided: None,
             absent: Vec::new(),
             missing_on: Vec::new(),
+            is_sealed: false,
         };
         let master = MemberSight {
             id: 0,

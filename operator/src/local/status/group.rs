@@ -271,6 +271,9 @@ fn unwritable(group: &GroupSight) -> String {
         }
         (Some(master), _) if master.runtime.is_err() => "its master is not responding",
         (Some(master), _) if !master.is_active() => "its master is stopping",
+        _ if group.is_sealed => {
+            "it is sealed; unless a standby was promoted, run `rocketmq admin archive unseal`"
+        }
         (Some(master), _) if !master.takes_writes() => {
             "its master does not accept writes: see its log"
         }

@@ -38,6 +38,7 @@ fn group(index: usize) -> GroupSight {
         decided: None,
         absent: Vec::new(),
         missing_on: Vec::new(),
+        is_sealed: false,
     }
 }
 

@@ -81,6 +81,7 @@ fn sight(seen: &GroupSeen) -> GroupSight {
             ..ReplicasInfo::default()
         }),
         missing_on: Vec::new(),
+        is_sealed: false,
     }
 }
 

@@ -58,6 +58,14 @@ impl Pursuit {
         !self.accepted.contains_key(group) && !self.refused.contains_key(group)
     }
 
+    /// A response counts what arrived during its own upload as behind. That would wait for the next interval.
+    fn needs_another_flush(&self, group: &str) -> bool {
+        let both = self.accepted.get(group).zip(self.reached.get(group));
+        both.is_some_and(|(then, now)| {
+            now.0.saturating_sub(then.archived_offset) < then.behind_bytes
+        })
+    }
+
     /// Takes a master's response, and says whether the group has got further.
     pub(super) fn observe(
         &mut self,
@@ -130,8 +138,11 @@ impl Pursuit {
         master: &Target,
     ) -> Result<Option<ArchiveStatus>, AskError> {
         let addr = master.address()?;
+        let repeats = self.goal == Goal::Flushed && self.needs_another_flush(master.label());
         match self.goal {
-            _ if !self.needs_request(master.label()) => admin.archive_status(addr).await,
+            _ if !repeats && !self.needs_request(master.label()) => {
+                admin.archive_status(addr).await
+            }
             Goal::Flushed => admin.flush_archive(addr).await.map(Some),
             Goal::Sealed => admin.seal_archive(addr).await.map(Some),
             Goal::Open { is_forced: false } => admin.unseal_archive(addr).await.map(Some),

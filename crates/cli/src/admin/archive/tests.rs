@@ -132,7 +132,7 @@ fn no_group_is_sealed_while_another_cannot_be() {
 }
 
 #[test]
-fn a_flush_is_requested_once_and_waits_for_what_was_confirmed_then() {
+fn a_flush_waits_for_what_was_confirmed_at_its_first_response() {
     let mut pursuit = Pursuit::new(Goal::Flushed);
     assert!(pursuit.observe("broker-0", &Ok(Some(sound()))));
     assert!(!pursuit.observe("broker-0", &Ok(Some(sound()))));

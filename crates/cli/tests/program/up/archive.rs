@@ -144,6 +144,37 @@ fn a_standby_outlives_a_kill_and_its_promotion_waits_for_the_seal() {
 }
 
 #[test]
+fn the_status_fails_while_a_cluster_is_sealed() {
+    let (_site, _source, report) = Site::start(0);
+    admin(&report, &["archive", "seal"]).unwrap();
+    assert_eq!(admin(&report, &["status"]), None);
+    admin(&report, &["archive", "unseal"]).unwrap();
+    let status = admin(&report, &["status"]).unwrap();
+    assert_eq!(status["brokerGroups"][0]["writable"], true);
+}
+
+#[test]
+fn a_flush_does_not_wait_for_the_next_interval_while_producers_send() {
+    let site = Site(TempDir::new().unwrap());
+    let manifest = std::fs::read_to_string(site.manifest(1, 0)).unwrap();
+    let file = write(
+        site.0.path(),
+        "slow.yaml",
+        &manifest.replace("interval: 1s", "interval: 5m"),
+    );
+    let mut source = site.up("source", &[&file, "--archive", &site.path("archive")]);
+    let report = source.json();
+    let broker = text(&report, "/brokers/0/address");
+    let load = "bench send -c1 --rate 500 --size 16 --warmup 0s -d 2m";
+    let _producer = Running::start(&load.split(' ').chain([broker]).collect::<Vec<_>>());
+    let first = ["consume", "bench", "--from", "first", "--max", "1"];
+    eventually("the producer sends", || admin(&report, &first));
+    for _ in 0..3 {
+        admin(&report, &["archive", "flush", "--wait", "30"]).unwrap();
+    }
+}
+
+#[test]
 fn a_forced_promotion_needs_neither_the_source_nor_its_archive() {
     let (site, source, report) = Site::start(0);
     let place = send(&report, "kept");

@@ -29,7 +29,7 @@ pub(crate) const NAMES: [&str; 4] = [PULLS, "cost: quorum sends", COPY, SCRUB];
 const PULLS: &str = "cost: cached pulls";
 const COPY: &str = "cost: latency during a copy";
 const SCRUB: &str = "cost: latency during the scrub";
-const BUILDS: [&str; 2] = ["earlier build", crate::results::OURS];
+const BUILDS: [&str; 2] = [crate::results::EARLIER, crate::results::OURS];
 
 pub(crate) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
     match name {

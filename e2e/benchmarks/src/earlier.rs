@@ -5,7 +5,7 @@
 
 use crate::Options;
 use crate::alone::{Alone, Side};
-use crate::results::{Figure, OURS, Row, family};
+use crate::results::{EARLIER, Figure, OURS, Row, family};
 use crate::turns::{CACHED_MESSAGES, bench, fill, take_turns};
 use anyhow::Context as _;
 use rmq_e2e::until;
@@ -22,7 +22,6 @@ pub(crate) const NAMES: [&str; 6] = [
     "keepOrder: pops of 32 × 1 KiB",
     "lite: plain sends beside a build without lite topics",
 ];
-const EARLIER: &str = "earlier build";
 
 pub(crate) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
     let given = |variable| std::env::var_os(variable).map(PathBuf::from);

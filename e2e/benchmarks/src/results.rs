@@ -11,6 +11,8 @@ use std::path::Path;
 pub(crate) const FILE: &str = "e2e/benchmarks/results.json";
 pub(crate) const OURS: &str = "ours";
 pub(crate) const BASELINE: &str = "baseline";
+/// The build beside which the cost of a feature is measured.
+pub(crate) const EARLIER: &str = "earlier build";
 pub(crate) const FLOOR: &str = "floor";
 pub(crate) const JAVA: &str = "Java";
 pub(crate) const KAFKA: &str = "Kafka";

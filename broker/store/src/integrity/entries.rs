@@ -17,7 +17,7 @@ use crate::{
     dispatch,
     light::Verifier,
     log::walk,
-    queue::{Queue, unit::Unit},
+    queue::{Queue, files::Files, unit::Unit},
 };
 
 /// Most entries rebuilt in one walk.
@@ -53,9 +53,46 @@ fn entry_of(core: &Core, framed: &Framed<'_>) -> Option<(u32, Unit)> {
     (unit.offset >= deleted_below).then_some((id, unit))
 }
 
+/// Entries that a walk of the log expects to meet next, by the serial number of their queue.
+#[derive(Debug, Default)]
+pub(crate) struct ReadAhead(BTreeMap<u64, (u64, Vec<Unit>)>);
+
+impl ReadAhead {
+    const ENTRIES: u64 = 64;
+    const QUEUES_MAX: usize = 1024;
+
+    /// Entry `index` of a queue. One that differs from `expected` is read again, because it may have been rebuilt.
+    fn unit(
+        &mut self,
+        files: &Files,
+        queue: &Queue,
+        index: u64,
+        expected: Unit,
+    ) -> io::Result<Option<Unit>> {
+        if self.0.len() >= Self::QUEUES_MAX {
+            self.0.clear();
+        }
+        let (first, units) = self.0.entry(queue.name().serial).or_default();
+        if !(*first..*first + units.len() as u64).contains(&index) {
+            *first = index;
+            units.clear();
+            queue.units(files, index, Self::ENTRIES, u64::MAX, units)?;
+        }
+        match units.get((index - *first) as usize) {
+            Some(unit) if *unit == expected => Ok(Some(expected)),
+            _ => queue.unit(files, index),
+        }
+    }
+}
+
 /// Compares a sound record with its queue entry and rebuilds the entry if it is wrong. Returns `false`
 /// if the queues contradict the record, whose header may then be damaged without a checksum to show it.
-pub(crate) fn check(core: &Core, scan: &Scan<'_>, framed: &Framed<'_>) -> io::Result<bool> {
+pub(crate) fn check(
+    core: &Core,
+    scan: &Scan<'_>,
+    framed: &Framed<'_>,
+    ahead: &mut ReadAhead,
+) -> io::Result<bool> {
     let record = &framed.record;
     let Some((id, unit)) = entry_of(core, framed) else {
         return Ok(true);
@@ -65,7 +102,7 @@ pub(crate) fn check(core: &Core, scan: &Scan<'_>, framed: &Framed<'_>) -> io::Re
     let Some(queue) = queue.filter(|queue| index < queue.next()) else {
         return Ok(false);
     };
-    match queue.unit(&core.table.files, index)? {
+    match ahead.unit(&core.table.files, &queue, index, unit)? {
         Some(stored) if (stored.offset, stored.size) == (unit.offset, unit.size) => {
             // A delivery time depends on settings that may have changed since.
             let special = core.options.tags_code_of.as_ref();
@@ -140,7 +177,7 @@ pub(crate) fn rebuild_around(core: &Core, queue: &Queue, index: u64) -> io::Resu
         if let Some(segment) = core.chain.find(unit.offset)
             && let Checked::Sound(framed) = scan.checker.check(View::of(&segment), unit.offset)
         {
-            check(core, &scan, &framed)?;
+            check(core, &scan, &framed, &mut ReadAhead::default())?;
         }
         return Ok(());
     }

@@ -73,7 +73,7 @@ pub fn verify_folder(
     let io = |error| OpenError::io("read", root)(error);
     let checkpoint = Checkpoint::load(root).map_err(io)?;
     let clean = !root.join("abort").exists();
-    let mut sums = Sums::new(root);
+    let sums = Sums::new(root);
     let last_run = boot::last_run(root, !clean);
     let tails = Tails::load(root);
     let evidence = Evidence::gather(&checkpoint, tails.as_ref(), last_run, &segments, &sums);

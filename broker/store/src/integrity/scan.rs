@@ -212,6 +212,7 @@ pub(crate) fn scrub(core: &Core, from: u64, max_bytes: u64) -> io::Result<ScrubS
     let start = from.max(core.chain.min()).min(scan.end);
     let upto = start.saturating_add(max_bytes.max(1)).min(scan.end);
     let (mut at, mut records, mut light) = (start, 0, Verifier::new(core));
+    let mut ahead = entries::ReadAhead::default();
     if start == core.chain.min() {
         core.index.begin_pass();
     }
@@ -237,7 +238,7 @@ pub(crate) fn scrub(core: &Core, from: u64, max_bytes: u64) -> io::Result<ScrubS
             let (step, next) = scan.step(&segment, at);
             if let Step::Record(framed) = step {
                 records += 1;
-                let owned = entries::check(core, &scan, &framed)?;
+                let owned = entries::check(core, &scan, &framed, &mut ahead)?;
                 if scan.is_current() {
                     light.check(&framed.record);
                 }

@@ -10,7 +10,10 @@ use std::{
     io,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use parking_lot::Mutex;
@@ -83,8 +86,9 @@ pub(crate) type Pending = (u64, Sum);
 #[derive(Debug)]
 pub(crate) struct Sums {
     dir: PathBuf,
-    /// Slots of records at or above this offset are ignored.
-    limit: u64,
+    /// Slots of records at or above this offset are ignored. In an open store none has been written there, which
+    /// saves consumers at the end of the log a system call.
+    limit: AtomicU64,
     readers: Mutex<BTreeMap<u64, Arc<File>>>,
     unsynced: Mutex<BTreeSet<u64>>,
 }
@@ -93,15 +97,15 @@ impl Sums {
     pub(crate) fn new(root: &Path) -> Self {
         Self {
             dir: root.join("checksums"),
-            limit: u64::MAX,
+            limit: AtomicU64::new(u64::MAX),
             readers: Mutex::default(),
             unsynced: Mutex::default(),
         }
     }
 
-    /// Ignores slots from `limit` on, for a caller that must not change the folder.
-    pub(crate) fn ignore_from(&mut self, limit: u64) {
-        self.limit = limit;
+    /// Ignores slots from `limit` on, without changing the folder.
+    pub(crate) fn ignore_from(&self, limit: u64) {
+        self.limit.fetch_min(limit, Ordering::AcqRel);
     }
 
     fn path(&self, base: u64) -> PathBuf {
@@ -153,6 +157,8 @@ impl Sums {
                 buffer[place(*at)..][..SLOT].copy_from_slice(&sum.0);
             }
             file.write_all_at(&buffer, start)?;
+            let end = run.last().map_or(0, |(at, _)| at + 1);
+            self.limit.fetch_max(end, Ordering::AcqRel);
             sums = later;
         }
         Ok(())
@@ -171,6 +177,7 @@ impl Sums {
 
     /// Durably drops the slots of records at or above `end`: other records will be written there.
     pub(crate) fn truncate(&self, end: u64) -> io::Result<()> {
+        self.ignore_from(end);
         let bases = numbers_in(&self.dir)?;
         let (kept, gone) = bases.split_at(bases.partition_point(|base| *base < end));
         self.remove(gone)?;
@@ -287,7 +294,7 @@ impl<'a> Slots<'a> {
 
     /// Compares `sum` with the slot of the record at `offset` of the log file that starts at `base`.
     pub(crate) fn compare(&mut self, base: u64, offset: u64, sum: Sum) -> Verdict {
-        if offset >= self.sums.limit {
+        if offset >= self.sums.limit.load(Ordering::Acquire) {
             return Verdict::Unknown;
         }
         let wanted = Self::page_of(base, offset);
@@ -306,5 +313,30 @@ impl<'a> Slots<'a> {
             Some(_) if !is_broken(&self.page) => Verdict::Differs,
             _ => Verdict::Unknown,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_slots_up_to_the_newest_that_was_written_are_read() {
+        let root = tempfile::tempdir().unwrap();
+        let sum = |a| Sum([a, 0, 0, parity(a, 0, 0)]);
+        let sums = Sums::new(root.path());
+        let verdict = |offset| Slots::new(&sums).compare(0, offset, sum(1));
+        sums.truncate(0).unwrap();
+        sums.write(0, &[(0, sum(1))]).unwrap();
+        // Through another handle, so that only a read of the file can find it.
+        Sums::new(root.path()).write(0, &[(200, sum(2))]).unwrap();
+        assert_eq!([0, 200].map(verdict), [Verdict::Matches, Verdict::Unknown]);
+
+        sums.write(0, &[(400, sum(1))]).unwrap();
+        sums.write(0, &[(0, sum(1))]).unwrap();
+        assert_eq!(
+            [200, 400].map(verdict),
+            [Verdict::Differs, Verdict::Matches]
+        );
     }
 }

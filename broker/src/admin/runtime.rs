@@ -111,6 +111,9 @@ fn group(features: &Features, table: &mut Table) {
         "servesOldRoutes",
         forward::has_clients_with_old_routes(&features.forwarding, shared),
     );
+    if let Some(history) = replication.state().membership.history() {
+        table.put(Capability::HISTORY_KEY, history);
+    }
     table.put("masterEpoch", standing.epoch);
     table.put("syncStateSet", standing.set_text());
     table.put("syncStateSetEpoch", standing.set_epoch);

@@ -58,10 +58,10 @@ pub(super) struct Compaction<'a> {
 /// member that has not responded counts as too old.
 fn may_compact(shared: &Shared) -> bool {
     shared.role.member().is_none_or(|replication| {
-        // The members are counted only once their list is known, because it may arrive at any moment.
-        let others = || replication.other_addresses().len();
+        // The list is read only once it is known, because it may arrive at any moment.
+        let others = || replication.other_addresses();
         shared.knows_all_members()
-            && (shared.role.capabilities()).is_confirmed(Capability::Retention, others())
+            && (shared.role.capabilities()).is_confirmed(Capability::Retention, &others())
     })
 }
 
@@ -103,7 +103,7 @@ impl<'a> Compaction<'a> {
             return true;
         }
         writer.note_retention(Retention {
-            topics: retained_topics(shared, &settings),
+            topics: retained_topics(&shared.tables, &settings),
             volume_start: basis.volume_start,
             may_compact: basis.may_compact,
             origin,

@@ -3,8 +3,12 @@
 //! **Invariant:** a feature is refused while a member's last report lacks it. A member that has never responded
 //! blocks nothing, because an outage of one member must not stop sends.
 
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::{
+    collections::BTreeSet,
+    sync::atomic::{AtomicU32, Ordering},
+};
 
+use parking_lot::Mutex;
 use rmq_protocol::remoting::response_code;
 use tokio::sync::Notify;
 
@@ -33,6 +37,8 @@ pub(crate) enum Capability {
 impl Capability {
     /// The key of the runtime table that lists a broker's capabilities, separated by commas.
     pub(crate) const KEY: &str = "capabilities";
+    /// The key that names the history of a member's log.
+    pub(crate) const HISTORY_KEY: &str = "replicationHistory";
     pub(crate) const ALL: [Self; 9] = [
         Self::Timers,
         Self::Transactions,
@@ -74,8 +80,8 @@ impl Capability {
 #[derive(Debug, Default)]
 pub(crate) struct Capabilities {
     missing: AtomicU32,
-    /// The members whose reports that is based on.
-    reported: AtomicUsize,
+    /// The addresses at which a member of this group has reported.
+    reported: Mutex<BTreeSet<String>>,
     /// A replica has connected to a master. Either may run another release now, so all members are asked again.
     pub(crate) outdated: Notify,
 }
@@ -88,13 +94,14 @@ impl Capabilities {
     }
 
     /// Must follow [`Self::set_missing`].
-    pub(crate) fn set_reported(&self, members: usize) {
-        self.reported.store(members, Ordering::Release);
+    pub(crate) fn set_reported(&self, addresses: &BTreeSet<String>) {
+        self.reported.lock().clone_from(addresses);
     }
 
     /// Whether all `others` have said that they have it.
-    pub(crate) fn is_confirmed(&self, capability: Capability, others: usize) -> bool {
-        self.reported.load(Ordering::Acquire) >= others && self.require(capability).is_ok()
+    pub(crate) fn is_confirmed(&self, capability: Capability, others: &[String]) -> bool {
+        let reported = self.reported.lock();
+        others.iter().all(|it| reported.contains(it)) && self.require(capability).is_ok()
     }
 
     /// Fails with a code on which producers try another broker.

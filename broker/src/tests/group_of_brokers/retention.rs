@@ -1,9 +1,18 @@
 //! The retention of topics while the master changes.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
-use super::{Group, durability::PAIR};
+use rmq_protocol::remoting::request_code::GET_BROKER_RUNTIME_INFO;
+
+use super::{Group, durability::PAIR, repair::SHORT_WAIT};
 use crate::tests::{
+    Peer,
     archive::rig::{TestArchive, fill, flush},
     ok,
     retention::compaction::compacted,
@@ -13,7 +22,7 @@ use rmq_testing::eventually;
 /// Broker 0 is master, and broker 1 is in sync.
 async fn pair(lines: &str) -> Group {
     let first = format!("syncBrokerMetadataPeriod=200\nslaveReadEnable=true\n{lines}");
-    let mut group = Group::start(1, &first, &[]).await;
+    let mut group = Group::start(1, &first, &SHORT_WAIT).await;
     group.in_sync(0).await;
     group.join(&format!("{PAIR}{first}")).await;
     assert_eq!(group.in_sync(1).await, 0);
@@ -29,7 +38,14 @@ async fn a_replica_hides_what_its_master_hides_and_still_does_as_master() {
     }
     group.send("T", "new").await;
     ok(group.brokers[0].retain("T", "+retention=1h").await);
-    let hides = async || group.brokers[1].shared().retained_start("T", 0) == 1;
+    let hides = async || {
+        group.brokers[1]
+            .shared()
+            .reads
+            .starts
+            .retained_start("T", 0)
+            == 1
+    };
     eventually("the expired message is hidden", hides).await;
     assert!(
         group.brokers[1]
@@ -77,9 +93,28 @@ async fn the_format_of_the_archive_changes_only_when_every_member_has_said_that_
     let archive = TestArchive::new();
     let mut group = pair(&archive.lines()).await;
     group.brokers[1].stop().await;
+    // A member of another group is given the address of the absent one, as Kubernetes may do.
+    let other = pair("").await;
+    let response = other.brokers[1].ask(GET_BROKER_RUNTIME_INFO).await;
+    drop(other);
+    let asked = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&asked);
+    let stranger = Peer::start_at(
+        group.brokers[1].address().parse().unwrap(),
+        move |request| {
+            counter.fetch_add(
+                usize::from(request.code == GET_BROKER_RUNTIME_INFO),
+                Ordering::Relaxed,
+            );
+            response.clone()
+        },
+    );
     group.in_sync(0).await;
     group.brokers[0].restart().await;
+    let before = asked.load(Ordering::Relaxed);
     assert_eq!(group.master().await, 0);
+    let is_asked = async || asked.load(Ordering::Relaxed) > before;
+    eventually("the stranger is asked", is_asked).await;
     ok(group.brokers[0].retain("Audit", "+retention=30d").await);
     for _ in 0..2 {
         fill(&group.brokers[0], 1).await;
@@ -87,6 +122,7 @@ async fn the_format_of_the_archive_changes_only_when_every_member_has_said_that_
     }
     assert_eq!(archive.head().await.version(), 1);
 
+    stranger.stop().await;
     group.brokers[1].start_again().await;
     let has_changed = async || archive.head().await.version() == 2;
     eventually("the head has version 2", has_changed).await;

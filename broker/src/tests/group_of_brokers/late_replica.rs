@@ -3,12 +3,12 @@
 use rmq_protocol::{header::PULL_SUSPEND, remoting::response_code};
 use rmq_testing::eventually;
 
-use super::{super::pull_header, Group, failover::placed};
+use super::{super::pull_header, Group, failover::placed, repair::SHORT_WAIT};
 
 /// Master 0 has five messages in each of `Old` and `Both` that replica 1 lacks; a sixth of `Both` both have.
 async fn late_pair() -> Group {
     let lines = "syncFromLastFile=true\nslaveReadEnable=true\nslaveReadPreferred=true\n";
-    let mut group = Group::start(1, lines, &[]).await;
+    let mut group = Group::start(1, lines, &SHORT_WAIT).await;
     assert_eq!(group.master().await, 0);
     group.brokers[0].group("G").await;
     group.send_all("Old", 0..5).await;

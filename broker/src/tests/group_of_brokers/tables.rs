@@ -12,11 +12,12 @@ use rmq_testing::eventually;
 use super::{
     super::{ok, pull_header, refused},
     Group,
+    repair::SHORT_WAIT,
 };
 
 /// Broker 0 is master with id 1, broker 1 its replica with id 2; there are group G and topic T.
 async fn pair(lines: &str) -> Group {
-    let mut group = Group::start(1, lines, &[]).await;
+    let mut group = Group::start(1, lines, &SHORT_WAIT).await;
     group.in_sync(0).await;
     group.join(lines).await;
     group.in_sync(1).await;

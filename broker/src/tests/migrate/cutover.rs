@@ -305,7 +305,7 @@ async fn a_difference_is_found_before_the_old_master_is_changed() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn a_broker_that_does_not_migrate_says_so() {
     let broker = TestBroker::start().await;
     let status = ok(broker.ask(GET_MIGRATION_STATUS).await);

@@ -54,10 +54,12 @@ const BENCHMARKS: Step = Step::tests(
 );
 const BUILD_PROGRAMS: &[&str] = &["build", "--workspace", "--bins"];
 const PROGRAMS: Step = Step::cargo("build of the binaries", BUILD_PROGRAMS);
+/// Compiled while the suites with real processes wait for their servers.
 const BUILD: Step = Step::cargo(
-    "build of binaries and tests",
+    "build of the Rust tests",
     &["build", "--workspace", "--bins", "--tests"],
-);
+)
+.in_turn(Turn::Background);
 const JAVA: Step = Step::suite("Java client", "java");
 const JAVA_BINARY: Step = Step::suite("Java client, binary headers", "java-binary");
 const SQL: Step = Step::suite("SQL92 beside Java", "sql");
@@ -183,7 +185,7 @@ const KUBERNETES_CORE: Step = KUBERNETES.with(&[
 ]);
 
 /// `cargo xtask test`: needs no root and no Docker.
-const USUAL: &[Step] = &[BUILD, UNIT, DOC, FAILOVER, JAVA, JAVA_GRPC];
+const USUAL: &[Step] = &[PROGRAMS, BUILD, DOC, FAILOVER, JAVA, JAVA_GRPC, UNIT];
 const LEFT_OUT: &str = "left out: the other clients, the console, the archive, migration, the charts, Kubernetes \
     and the long suites. `cargo xtask test --full` runs them; see e2e/README.md";
 

@@ -93,7 +93,7 @@ impl Census {
                         visit(&["ban", topic, &group], SETTING_BYTES);
                     }
                 }
-                self.shared.count_statistics(visit);
+                self.shared.stats.count_statistics(visit);
                 tables.history().count_filters(visit);
             }
             Kept::LightQueue => {
@@ -107,7 +107,7 @@ impl Census {
                 .light()
                 .each_offset(|queue, group, _| light(&[queue, group])),
             Kept::Client => {
-                crate::clients::heartbeat::count(&self.shared, visit);
+                crate::clients::heartbeat::count(&self.shared.sessions, visit);
                 self.lite.count(kind, visit);
             }
             Kept::LiteSubscription => self.lite.count(kind, visit),

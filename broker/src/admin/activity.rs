@@ -29,7 +29,9 @@ pub(crate) fn summary(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     let mut backlogs: HashMap<String, Vec<TopicBacklog>> = HashMap::new();
     let ((_, groups), mut pairs) = (shared.tables.groups().snapshot(), BTreeSet::new());
     for group in &groups {
-        pairs.extend(lite::sums(shared, group).map(|it| (it.to_owned(), group.group_name.clone())));
+        pairs.extend(
+            lite::sums(&shared.tables, group).map(|it| (it.to_owned(), group.group_name.clone())),
+        );
     }
     for topic in shared.tables.offsets().topics() {
         let groups = shared.tables.offsets().groups_of(&topic).into_iter();
@@ -82,7 +84,7 @@ fn group(
             || history.last_subscriptions(name).broadcasting,
             |view| view.model == MessageModel::Broadcasting,
         ),
-        pops: lite::parent_of(shared, name).is_some()
+        pops: lite::parent_of(&shared.tables, name).is_some()
             || topics
                 .iter()
                 .any(|backlog| !features.pops.of_group(&backlog.topic, name).is_empty()),
@@ -95,7 +97,7 @@ fn backlog(features: &Features, group: &str, topic: String) -> Option<TopicBackl
     let shared = &features.shared;
     let queues = shared.queues();
     let config = shared.tables.topic(&topic).ok();
-    let config = config.filter(|_| !is_left_behind(shared, group, &topic))?;
+    let config = config.filter(|_| !is_left_behind(&shared.sessions, group, &topic))?;
     let mut stats = ConsumeStats::default();
     progress::add_queues(
         features,

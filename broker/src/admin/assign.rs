@@ -224,8 +224,8 @@ pub(crate) fn set_mode(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 }
 
 /// Code 402.
-pub(crate) fn all_modes(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    Ok(success().with_body(shared.tables.modes().all().to_json()))
+pub(crate) fn all_modes(tables: &Tables, _call: &Call<'_>) -> Answer {
+    Ok(success().with_body(tables.modes().all().to_json()))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use rmq_protocol::java_properties;
 
 use crate::{
-    config::{OVERRIDES_FILE, startup, tuning},
+    config::{LiveSettings, OVERRIDES_FILE, startup, tuning},
     metadata::align_template,
     shared::{Answer, Call, Failure, Shared, change_log, success},
 };
@@ -52,9 +52,9 @@ pub(super) fn apply(shared: &Shared, call: &Call<'_>, text: &[u8]) -> Answer {
 }
 
 /// Code 26.
-pub(crate) fn show(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    let text = java_properties::write(shared.settings.get().entries());
-    let version = String::from_utf8(shared.settings.version().to_json()).unwrap_or_default();
+pub(crate) fn show(settings: &LiveSettings, _call: &Call<'_>) -> Answer {
+    let text = java_properties::write(settings.get().entries());
+    let version = String::from_utf8(settings.version().to_json()).unwrap_or_default();
     Ok(success().with_ext("version", version).with_body(text))
 }
 

@@ -127,9 +127,9 @@ pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 }
 
 /// Code 201.
-pub(crate) fn all(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+pub(crate) fn all(tables: &Tables, call: &Call<'_>) -> Answer {
     let header: GetAllGroups<'_> = call.decode()?;
-    let (data_version, groups) = shared.tables.groups().snapshot();
+    let (data_version, groups) = tables.groups().snapshot();
     let asked = Asked {
         seq: call.header.ext.get("groupSeq").map(|_| header.group_seq),
         max: header.max_group_num,
@@ -146,7 +146,7 @@ pub(crate) fn all(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
             )
         })
         .collect();
-    let mut forbidden_table = shared.tables.groups().forbidden();
+    let mut forbidden_table = tables.groups().forbidden();
     forbidden_table.retain(|group, _| table.contains_key(group));
     let body = SubscriptionGroupWrapper {
         data_version,

@@ -34,7 +34,7 @@ pub(crate) mod who;
 
 use rmq_types::{light::is_light, pop::popped_topic, system};
 
-use crate::shared::{Failure, Shared};
+use crate::shared::{Failure, Shared, Tables, session::Sessions};
 
 /// Whether a topic is one that the broker needs for itself: clients neither alter nor delete it.
 fn is_system_topic(shared: &Shared, topic: &str) -> bool {
@@ -59,8 +59,8 @@ fn check_not_system(shared: &Shared, topic: &str) -> Result<(), Failure> {
 
 /// Whether a group that is online leaves a topic out of its subscriptions: then its offsets there
 /// are remains, which figures leave out. A retry topic of pops goes with the topic that is popped.
-fn is_left_behind(shared: &Shared, group: &str, topic: &str) -> bool {
-    shared.sessions.consumers().view(group).is_some_and(|view| {
+fn is_left_behind(sessions: &Sessions, group: &str, topic: &str) -> bool {
+    sessions.consumers().view(group).is_some_and(|view| {
         // Light queues are read without a subscription.
         !view.subscriptions.is_empty()
             && !is_light(popped_topic(topic, group))
@@ -70,10 +70,10 @@ fn is_left_behind(shared: &Shared, group: &str, topic: &str) -> bool {
 }
 
 /// The topics in which a group has offsets. Those in light queues count under their parent or `%LMQ%`.
-fn topics_of(shared: &Shared, group: &str) -> Vec<String> {
-    let mut topics = shared.tables.offsets().topics_of(group);
-    if let Some(config) = shared.tables.groups().get(group) {
-        topics.extend(crate::lite::sums(shared, &config).map(str::to_owned));
+fn topics_of(tables: &Tables, group: &str) -> Vec<String> {
+    let mut topics = tables.offsets().topics_of(group);
+    if let Some(config) = tables.groups().get(group) {
+        topics.extend(crate::lite::sums(tables, &config).map(str::to_owned));
     }
     topics.sort();
     topics.dedup();

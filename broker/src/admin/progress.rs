@@ -46,11 +46,11 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         let mut topic = header.topic.unwrap_or_default();
         namespace::topic(&features.shared, call, &mut topic);
         if topic.trim().is_empty() {
-            topics.extend(topics_of(&features.shared, group));
+            topics.extend(topics_of(&features.shared.tables, group));
         } else {
             topics.insert(topic.into_owned());
         }
-        topics.retain(|topic| !is_left_behind(&features.shared, group, topic));
+        topics.retain(|topic| !is_left_behind(&features.shared.sessions, group, topic));
     } else {
         for mut topic in listed.into_iter().map(str::to_owned) {
             namespace::topic(&features.shared, call, &mut topic);
@@ -70,7 +70,7 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         };
         add_queues(features, &mut stats, (topic, group), config.read_queue_nums);
     }
-    if let own @ Some(_) = namespace::of(&features.shared, call) {
+    if let own @ Some(_) = namespace::of(&features.shared.settings, call) {
         let shown = |(queue, entry): (MessageQueue, _)| {
             let topic = namespace::shown(own, &queue.topic);
             (MessageQueue { topic, ..queue }, entry)
@@ -89,7 +89,7 @@ fn authorize_topics<'t>(
 ) -> Result<(), Failure> {
     shared.authorize(call, |on| {
         on.cluster(Actions::GET | Actions::LIST).or_else(|_| {
-            let consumed: HashSet<_> = topics_of(shared, group).into_iter().collect();
+            let consumed: HashSet<_> = topics_of(&shared.tables, group).into_iter().collect();
             let mut others = topics.into_iter().filter(|it| !consumed.contains(*it));
             others.try_for_each(|topic| on.topic_metadata(topic, READ | Actions::PUB))
         })
@@ -177,11 +177,12 @@ pub(crate) fn of_all_groups(features: &Arc<Features>, call: &Call<'_>) -> Answer
     for group in features.shared.tables.groups().snapshot().1 {
         let group = group.group_name.as_str();
         let mut list = Vec::new();
-        for topic in topics_of(&features.shared, group) {
+        for topic in topics_of(&features.shared.tables, group) {
             let Ok(config) = features.shared.tables.topic(&topic) else {
                 continue;
             };
-            if (header.is_order && !config.order) || is_left_behind(&features.shared, group, &topic)
+            if (header.is_order && !config.order)
+                || is_left_behind(&features.shared.sessions, group, &topic)
             {
                 continue;
             }
@@ -255,7 +256,8 @@ pub(super) fn span(
         None
     };
     let age = |next: i64| shared.now().millis().saturating_sub(next).max(0);
-    let is_sum = topic == LMQ_PREFIX || lite::parent_of(shared, group).as_deref() == Some(topic);
+    let is_sum =
+        topic == LMQ_PREFIX || lite::parent_of(&shared.tables, group).as_deref() == Some(topic);
     let delay_time = if is_sum {
         // As in `lite_row`, the first queue stands for the light queues.
         let lag = (id == 0).then(|| features.lite.lag(topic, group));

@@ -116,7 +116,8 @@ pub(crate) fn by_offset(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: ViewMessage<'_> = call.decode()?;
     let record = record_at(shared, header.offset)?;
     shared.authorize(call, |on| on.retained_record(&record, READ))?;
-    Ok(success().with_body(namespace::record(namespace::of(shared, call), &record).into_owned()))
+    Ok(success()
+        .with_body(namespace::record(namespace::of(&shared.settings, call), &record).into_owned()))
 }
 
 /// Code 321.

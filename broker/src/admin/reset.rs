@@ -159,7 +159,7 @@ pub(crate) fn clone_offsets(features: &Arc<Features>, call: &Call<'_>) -> Answer
         .iter()
         .filter(|topic| features.shared.tables.topic(topic).is_ok())
     {
-        if header.offline || !is_left_behind(&features.shared, from, topic) {
+        if header.offline || !is_left_behind(&features.shared.sessions, from, topic) {
             let config = features.shared.tables.topic(topic)?;
             features.shared.admit_offset(call, &config, to, 0)?;
             features.orders.before_reset(topic, to)?;

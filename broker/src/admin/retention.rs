@@ -86,7 +86,7 @@ fn oldest(shared: &Shared, listed: &TopicRetention) -> Option<i64> {
     let (store, topic) = (&shared.store, listed.topic.as_str());
     let first_of = |queue| {
         let first = store.min_queue_offset(topic, queue)?;
-        let first = first.max(shared.retained_start(topic, queue));
+        let first = first.max(shared.reads.starts.retained_start(topic, queue));
         Some(store.store_time_of(topic, queue, first)?.millis())
     };
     let on_volume = store.queues(topic).into_iter().filter_map(first_of);

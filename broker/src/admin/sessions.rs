@@ -8,7 +8,9 @@ use rmq_protocol::{
     remoting::response_code,
 };
 
-use crate::shared::{Answer, Call, Channel, Failure, Shared, namespace, session::Member, success};
+use crate::shared::{
+    Answer, Call, Channel, Failure, Shared, namespace, session::Member, session::Sessions, success,
+};
 
 /// A group without online members.
 pub(super) fn not_online(group: &str) -> Failure {
@@ -62,9 +64,9 @@ pub(crate) fn producers(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 }
 
 /// Code 328.
-pub(crate) fn all_producers(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
+pub(crate) fn all_producers(sessions: &Sessions, _call: &Call<'_>) -> Answer {
     let mut body = ProducerTable::default();
-    for (group, members) in shared.sessions.producers().iter() {
+    for (group, members) in sessions.producers().iter() {
         let members = members.into_iter().map(|member| ProducerInfo {
             client_id: member.client_id.clone(),
             language: member.language.name().to_owned(),

@@ -126,7 +126,7 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
     let names: Vec<_> = topics.iter().map(|it| it.topic_name.clone()).collect();
     shared.create_within_quota(call, (QuotaKind::Topic, &names), || {
         for topic in &topics {
-            shared.charge_topic(&shared.payer(call, Kept::Topic), topic)?;
+            shared.charge_topic(&shared.access.payer(call, Kept::Topic), topic)?;
         }
         Ok(shared.put_topics(topics)?)
     })?;

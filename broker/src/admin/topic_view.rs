@@ -19,7 +19,7 @@ use super::{
 use crate::{
     metadata::system_topics,
     metrics::Stat,
-    shared::{Answer, Call, Queues, Shared, namespace, success},
+    shared::{Answer, Call, Queues, Shared, Tables, namespace, success},
 };
 
 /// Code 351.
@@ -36,9 +36,9 @@ pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 }
 
 /// Code 21.
-pub(crate) fn all(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+pub(crate) fn all(tables: &Tables, call: &Call<'_>) -> Answer {
     let header: GetAllTopics<'_> = call.decode()?;
-    let (data_version, topics) = shared.tables.topics().snapshot();
+    let (data_version, topics) = tables.topics().snapshot();
     let asked = Asked {
         seq: call.header.ext.get("topicSeq").map(|_| header.topic_seq),
         max: header.max_topic_num,

@@ -24,7 +24,10 @@ pub(crate) fn groups_of_topic(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     }
     let online = shared.sessions.consumers().groups_of(&header.topic);
     let stored = shared.tables.offsets().groups_of(&header.topic);
-    let (bound, owner) = (lite::bindings(shared).into_iter(), owner(&header.topic));
+    let (bound, owner) = (
+        lite::bindings(&shared.tables).into_iter(),
+        owner(&header.topic),
+    );
     let bound = bound.filter_map(|(parent, group)| (parent == owner).then_some(group));
     let groups = online.into_iter().chain(stored).chain(bound);
     let group_list = groups.map(|it| namespace::shown(added, &it)).collect();
@@ -37,9 +40,9 @@ pub(crate) fn topics_of_group(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     namespace::group(shared, call, &mut header.group);
     let body = TopicList {
         broker_addr: Some(shared.identity.advertised()),
-        topic_list: super::topics_of(shared, &header.group)
+        topic_list: super::topics_of(&shared.tables, &header.group)
             .into_iter()
-            .map(|topic| namespace::shown(namespace::of(shared, call), &topic))
+            .map(|topic| namespace::shown(namespace::of(&shared.settings, call), &topic))
             .collect(),
     };
     Ok(success().with_body(body.to_json()))
@@ -54,9 +57,9 @@ pub(crate) fn subscription(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     namespace::topic(shared, call, &mut topic);
     let found = sessions.consumers().subscription(&header.group, &topic);
     let body = QuerySubscriptionResponse {
-        group: namespace::shown(namespace::of(shared, call), &header.group),
+        group: namespace::shown(namespace::of(&shared.settings, call), &header.group),
         subscription_data: found.into_option(),
-        topic: namespace::shown(namespace::of(shared, call), &topic),
+        topic: namespace::shown(namespace::of(&shared.settings, call), &topic),
     };
     Ok(success().with_body(body.to_json()))
 }

@@ -42,7 +42,7 @@ impl Archive {
     fn retains(&self, time: i64, tally: &Tally<'_>) -> bool {
         let shared = &self.shared;
         let age = shared.now().millis().saturating_sub(time);
-        let topics = retained_topics(shared, &shared.settings.get());
+        let topics = retained_topics(&shared.tables, &shared.settings.get());
         topics.iter().any(|(topic, millis)| {
             tally.covers(topic) && age < *millis && has_history(shared, topic, *millis)
         })

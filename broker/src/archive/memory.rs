@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{left::LeftGroup, table::Progress};
 use crate::{
     config::Settings,
-    shared::{Shared, retention},
+    shared::{Shared, Tables, elsewhere::volume_reaches_back_to, retention},
 };
 
 /// Topics that an error names.
@@ -139,7 +139,7 @@ impl Memory {
             return Ok(false);
         }
         url.clone_into(&mut settings.archive_url);
-        let mut topics = retained(shared, &settings, self.default_millis);
+        let mut topics = retained(&shared.tables, &settings, self.default_millis);
         let outlasts_log = topics
             .values()
             .any(|it| *it > retention::log_millis(&settings));
@@ -208,12 +208,12 @@ impl Memory {
 }
 
 /// The milliseconds of each topic that has a retention.
-pub(super) fn retained_topics(shared: &Shared, settings: &Settings) -> BTreeMap<String, i64> {
-    retained(shared, settings, 0)
+pub(super) fn retained_topics(tables: &Tables, settings: &Settings) -> BTreeMap<String, i64> {
+    retained(tables, settings, 0)
 }
 
-fn retained(shared: &Shared, settings: &Settings, default_millis: i64) -> BTreeMap<String, i64> {
-    let (_, all) = shared.tables.topics().snapshot();
+fn retained(tables: &Tables, settings: &Settings, default_millis: i64) -> BTreeMap<String, i64> {
+    let (_, all) = tables.topics().snapshot();
     let retained = all.iter().filter_map(|topic| {
         let name = &topic.topic_name;
         let default = Retention::from_millis(default_millis).filter(|_| !is_system_topic(name));
@@ -240,7 +240,7 @@ pub(super) fn has_history(shared: &Shared, topic: &str, millis: i64) -> bool {
         .map_or(0, |it| it.read_queue_nums);
     let mut queues = (0..count.unsigned_abs()).chain(shared.store.queues(topic));
     queues.any(|id| queue_start(shared, topic, id) > 0)
-        && !shared.volume_reaches_back_to(shared.now().millis() - millis)
+        && !volume_reaches_back_to(&shared.store, shared.now().millis() - millis)
 }
 
 /// The first few topics, for an error.

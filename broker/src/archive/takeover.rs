@@ -90,7 +90,7 @@ impl<'a> Takeover<'a> {
         } else {
             self.search(storage, writer).await
         };
-        let topics = retained_topics(shared, &settings);
+        let topics = retained_topics(&shared.tables, &settings);
         let is_lacking = found != Ok(true)
             && (topics.iter()).any(|(topic, millis)| has_history(shared, topic, *millis));
         let may_return = found.is_err() || !memory.former.is_empty();

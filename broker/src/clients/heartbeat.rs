@@ -16,6 +16,7 @@ use crate::{
         access::HOLD_MILLIS,
         ledger::{ENTRY_BYTES, Kept, Visit, key},
         namespace,
+        session::Sessions,
         session::{GROUPS_OF_A_CONNECTION_MAX, Heartbeat, Member},
         success,
     },
@@ -127,13 +128,12 @@ fn charge(shared: &Shared, call: &Call<'_>, data: &HeartbeatData) -> Result<(), 
     shared.charge(call, Kept::Client, things)?;
     // A user keeps its client id beyond the connection.
     let held = shared.access.is_enforced().then(|| (key(&[id]), own / 4));
-    let payer = shared.payer(call, Kept::Client);
+    let payer = shared.access.payer(call, Kept::Client);
     shared.enter(&payer, Kept::Client, held, (HOLD_MILLIS, 100))
 }
 
 /// Visits what [`charge`] has entered and is still there.
-pub(crate) fn count(shared: &Shared, visit: Visit<'_>) {
-    let sessions = &shared.sessions;
+pub(crate) fn count(sessions: &Sessions, visit: Visit<'_>) {
     let groups: Vec<_> = sessions.consumers().subscribed().collect();
     let mut member = |group: &str, it: &Member<Channel>| {
         visit(&[group, &it.client_id, &it.channel.id().0.to_string()], 0);

@@ -72,7 +72,10 @@ pub(crate) fn lock_batch(shared: &Shared, call: &Call<'_>) -> Result<Option<Comm
     let (group, client_id) = (body.consumer_group, body.client_id);
     let bytes = 2 * ENTRY_BYTES + client_id.len().next_multiple_of(256);
     let thing = |(topic, id): &QueueKey| (key(&[&group, topic, &id.to_string()]), bytes);
-    let (payer, things) = (shared.payer(call, Kept::Lock), queues.iter().map(thing));
+    let (payer, things) = (
+        shared.access.payer(call, Kept::Lock),
+        queues.iter().map(thing),
+    );
     shared.enter(&payer, Kept::Lock, things, (LOCK_MILLIS, 100))?;
     let term = shared.role.term();
     let mut locks = shared.sessions.locks();

@@ -48,7 +48,9 @@ use tokio::{runtime::Handle, sync::mpsc};
 
 use crate::{
     config::Settings,
-    shared::{Call, Failure, Gate, KeptCall, Replication, Shared, namespace, session::Found},
+    shared::{
+        Call, Failure, Gate, KeptCall, Replication, RoleState, Shared, namespace, session::Found,
+    },
 };
 use patience::Patience;
 
@@ -219,14 +221,12 @@ impl Forwarding {
 /// Whether every request of these connections is served here. This is all that a master's sends pay.
 pub(crate) fn are_direct(
     forwarding: &Forwarding,
-    shared: &Shared,
+    role: &RoleState,
     connections: impl IntoIterator<Item = ConnectionId>,
 ) -> bool {
     let has_relay = |connection| forwarding.has_relay(connection);
-    shared.role.member().is_none_or(|replication| {
-        replication.admits()
-            && !shared.role.is_stopping()
-            && !connections.into_iter().any(has_relay)
+    role.member().is_none_or(|replication| {
+        replication.admits() && !role.is_stopping() && !connections.into_iter().any(has_relay)
     })
 }
 

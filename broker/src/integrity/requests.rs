@@ -10,6 +10,7 @@ use rmq_protocol::{
     header::{DeleteSavedTail, FetchLogRange, ReadSavedTail, VerifyLog},
     remoting::response_code,
 };
+use rmq_store::MessageStore;
 use rmq_types::CommitLogOffset;
 
 use super::{
@@ -47,7 +48,7 @@ pub(crate) fn verify(integrity: &Arc<Integrity>, call: &Call<'_>) -> Answer {
         scrub.request(&integrity.shared, rate.unsigned_abs(), discard);
     }
     // In this order: the damage is at least as new as a report that says the pass is over.
-    let report = scrub.report(&integrity.shared);
+    let report = scrub.report(&integrity.shared.store);
     let ranges = integrity.shared.store.damage().ranges;
     let lost = integrity.shared.reads.damage.lost.lock();
     let damaged = ranges.iter().take(RANGES_MAX).map(|range| LogDamage {
@@ -76,7 +77,7 @@ pub(crate) fn fetch_range(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         ));
     };
     if call.header.ext.is_true(compare::DIGEST_FIELD) {
-        return compare::answer(shared, start..end);
+        return compare::answer(&shared.store, start..end);
     }
     let no_copy = |why: String| Failure::new(response_code::QUERY_NOT_FOUND, why);
     let log = shared.store.log_bounds();
@@ -156,13 +157,13 @@ fn tail_failure(id: u64, error: &io::Error) -> Failure {
     }
 }
 
-pub(crate) fn read_tail(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+pub(crate) fn read_tail(store: &MessageStore, call: &Call<'_>) -> Answer {
     let header: ReadSavedTail = call.decode()?;
     let (id, position) = (
         natural("id", header.id)?,
         natural("position", header.position)?,
     );
-    let records = shared.store.read_saved(id, position, TAIL_PART_BYTES);
+    let records = store.read_saved(id, position, TAIL_PART_BYTES);
     Ok(success().with_body(records.map_err(|error| tail_failure(id, &error))?))
 }
 

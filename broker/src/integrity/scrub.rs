@@ -110,10 +110,10 @@ impl Scrub {
     }
 
     /// How the last requested pass stands.
-    pub(super) fn report(&self, shared: &Shared) -> Verification {
+    pub(super) fn report(&self, store: &MessageStore) -> Verification {
         let requested = self.requested.lock();
         Verification {
-            repaired: repairs(&shared.store).saturating_sub(requested.repaired_before),
+            repaired: repairs(store).saturating_sub(requested.repaired_before),
             ..requested.report.clone()
         }
     }

@@ -34,7 +34,7 @@ use crate::{
     metadata::{ConfigTable, Row},
     shared::{
         Answer, Call, Capability, Failure, OptionalTable, Promotion, Shared, Subsystem, Tally,
-        change_log, success,
+        change_log, elsewhere::volume_reaches_back_to, success,
     },
 };
 
@@ -318,7 +318,7 @@ impl Deletions {
         let mut queues = (0..count).chain(shared.store.queues(topic));
         shared.retention(topic).is_some()
             && queues.any(|id| shared.volume_bounds(topic, id).min > 0)
-            && !shared.volume_reaches_back_to(since)
+            && !volume_reaches_back_to(&shared.store, since)
     }
 
     /// The queues whose last message was stored after `since`, or cannot be read and so may have been.

@@ -88,7 +88,10 @@ impl Lite {
                     kind,
                     (name, 0, from..queue.bounds.max),
                     |tally, record| {
-                        let start = shared.retained_start(record.topic, record.queue_id as u32);
+                        let start = shared
+                            .reads
+                            .starts
+                            .retained_start(record.topic, record.queue_id as u32);
                         if record.queue_offset >= start
                             && !is_for_deleted_topic(&shared.store, record, record.topic)
                         {

@@ -61,7 +61,7 @@ pub(crate) fn broker(lite: &Arc<Lite>, _call: &Call<'_>) -> Answer {
         topic_meta: parents.map(|it| (it.topic_name.clone(), ttl(it))).collect(),
         ..BrokerLiteInfo::default()
     };
-    for (parent, group) in bindings(shared) {
+    for (parent, group) in bindings(&shared.tables) {
         info.group_meta.entry(parent).or_default().insert(group);
     }
     Ok(success().with_body(info.to_json()))
@@ -71,8 +71,8 @@ pub(crate) fn broker(lite: &Arc<Lite>, _call: &Call<'_>) -> Answer {
 pub(crate) fn parent_topic(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let mut header: TopicHeader<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.topic);
-    let config = parent(shared, &header.topic)?;
-    let bound = bindings(shared).into_iter();
+    let config = parent(&shared.tables, &header.topic)?;
+    let bound = bindings(&shared.tables).into_iter();
     let bound = bound.filter(|(parent, _)| *parent == header.topic);
     let info = ParentTopicInfo {
         groups: bound.map(|(_, it)| namespace::shown(added, &it)).collect(),
@@ -93,7 +93,7 @@ pub(crate) fn lite_topic(
     let shared = &lite.shared;
     let mut header: GetLiteTopicInfo<'_> = call.decode()?;
     let added = namespace::topic(shared, call, &mut header.parent_topic);
-    parent(shared, &header.parent_topic)?;
+    parent(&shared.tables, &header.parent_topic)?;
     let queue = queue_of(&header.parent_topic, &header.lite_topic)?;
     let mut subscriber = Vec::new();
     for cell in lite
@@ -132,7 +132,7 @@ pub(crate) fn client(lite: &Arc<Lite>, call: &Call<'_>) -> Answer {
     let shared = &lite.shared;
     let mut header: GetLiteClientInfo<'_> = call.decode()?;
     let added = namespace::pair(shared, call, &mut header.parent_topic, &mut header.group);
-    parent(shared, &header.parent_topic)?;
+    parent(&shared.tables, &header.parent_topic)?;
     let config = shared.tables.group(&header.group)?;
     let binding = binding(&config, Some(&*header.parent_topic))?;
     let max = usize::try_from(header.max_count).unwrap_or(0);
@@ -168,7 +168,7 @@ pub(crate) fn group(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         Some(name) => in_one(shared, &header.group, &queue_of(binding.parent, name)?),
         None => in_all(shared, &header.group, binding, header.top_k)?,
     };
-    let own = namespace::of(shared, call);
+    let own = namespace::of(&shared.settings, call);
     info.group = namespace::shown(own, &header.group);
     info.parent_topic = namespace::shown(own, binding.parent);
     info.lite_topic = header.lite_topic.map(Into::into);

@@ -161,7 +161,7 @@ impl Lite {
     /// The lag of a group, if `topic` is one of its [`sums`]. Not on an I/O thread.
     pub(crate) fn lag(self: &Arc<Self>, topic: &str, group: &str) -> Option<Lag> {
         let config = self.shared.tables.groups().get(group)?;
-        sums(&self.shared, &config).find(|it| *it == topic)?;
+        sums(&self.shared.tables, &config).find(|it| *it == topic)?;
         let key = (topic.to_owned(), group.to_owned());
         let (messages, oldest) = self.last_scan(&key).unwrap_or_else(|| self.rescan(key));
         let cell = self.cell(group).filter(|it| *it.parent == *topic);

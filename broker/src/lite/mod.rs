@@ -58,7 +58,7 @@ use rmq_protocol::{
 use rmq_types::{Moment, light, system::LMQ_PREFIX};
 use rustc_hash::FxHashMap;
 
-use crate::shared::{Failure, Scheduler, Shared};
+use crate::shared::{Failure, Scheduler, Shared, Tables};
 use cell::Cell;
 
 pub(crate) use lag::Lag;
@@ -185,17 +185,17 @@ impl Lite {
 }
 
 /// The parent topic that a group is bound to.
-pub(crate) fn parent_of(shared: &Shared, group: &str) -> Option<String> {
-    let config = shared.tables.groups().get(group)?;
+pub(crate) fn parent_of(tables: &Tables, group: &str) -> Option<String> {
+    let config = tables.groups().get(group)?;
     Binding::of(&config.attributes).map(|it| it.parent.to_owned())
 }
 
 /// Every lite group whose parent exists, as the parent and the group.
-pub(crate) fn bindings(shared: &Shared) -> Vec<(String, String)> {
-    let (_, groups) = shared.tables.groups().snapshot();
+pub(crate) fn bindings(tables: &Tables) -> Vec<(String, String)> {
+    let (_, groups) = tables.groups().snapshot();
     let bound = groups.iter().filter_map(|config| {
         let parent = Binding::of(&config.attributes)?.parent;
-        let exists = shared.tables.topics().contains(parent);
+        let exists = tables.topics().contains(parent);
         exists.then(|| (parent.to_owned(), config.group_name.clone()))
     });
     bound.collect()
@@ -203,18 +203,18 @@ pub(crate) fn bindings(shared: &Shared) -> Vec<(String, String)> {
 
 /// The names under which a group's lag in light queues is summed: its parent, and `%LMQ%` for all without one.
 pub(crate) fn sums<'g>(
-    shared: &Shared,
+    tables: &Tables,
     group: &'g SubscriptionGroupConfig,
 ) -> impl Iterator<Item = &'g str> {
     let parent = Binding::of(&group.attributes).map(|it| it.parent);
-    let offsets = shared.tables.offsets().light();
+    let offsets = tables.offsets().light();
     let plain = offsets.reads_plain(&group.group_name).then_some(LMQ_PREFIX);
     parent.into_iter().chain(plain)
 }
 
 /// A topic that must be a parent.
-fn parent(shared: &Shared, topic: &str) -> Result<Arc<TopicConfig>, Failure> {
-    let config = shared.tables.topic(topic)?;
+fn parent(tables: &Tables, topic: &str) -> Result<Arc<TopicConfig>, Failure> {
+    let config = tables.topic(topic)?;
     if !is_parent(&config.attributes) {
         return Err(Failure::parameter(format!(
             "topic {topic} has no lite topics: its message.type is not LITE"

@@ -103,7 +103,7 @@ pub(crate) fn serve(lite: &Arc<Lite>, call: &Call<'_>, out: &mut Outbox) {
             let attempt = take::attempt(lite, &poll, Patience::InMemory, out.buffer());
             settle(lite, poll, attempt, out.buffer());
         }
-        Err(failure) => lite.shared.reply(call, Err(failure), out),
+        Err(failure) => call.reply(&lite.shared.stats, Err(failure), out),
     }
 }
 
@@ -133,7 +133,9 @@ fn admit(lite: &Lite, call: &Call<'_>) -> Result<Poll, Failure> {
         opaque: call.header.opaque,
         since: call.since,
         reading: match wanted {
-            Some(_) => shared.reading(call, &header.topic, &header.consumer_group)?,
+            Some(_) => shared
+                .access
+                .reading(call, &header.topic, &header.consumer_group)?,
             None => Reading::default(),
         },
         charge: shared.hold_read(call, header.client_id.len())?,

@@ -61,7 +61,7 @@ fn add(
     entry: &LiteSubscription,
 ) -> Result<(), Failure> {
     let (shared, id) = (&lite.shared, entry.client_id.as_str());
-    parent(shared, &entry.topic)?;
+    parent(&shared.tables, &entry.topic)?;
     let config = shared.tables.group(&entry.group)?;
     let binding = binding(&config, Some(&entry.topic))?;
     if !config.consume_enable {
@@ -76,7 +76,7 @@ fn add(
     let not_expiring = lite.expiry.deleting.read();
     let displaced = lite.with(&cell, |group, offsets| {
         shared.role.refuses(Needs::Progress).map_or(Ok(()), Err)?;
-        offsets.admit(group, id, &shared.payer(call, Kept::Client))?;
+        offsets.admit(group, id, &shared.access.payer(call, Kept::Client))?;
         group.admit(lite.now(), id)?;
         if let Some(line) = group.waiters(id) {
             line.connect(call.conn, namespace);

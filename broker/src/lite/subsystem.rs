@@ -67,7 +67,7 @@ impl Subsystem for Lite {
 
     fn offset_reset(&self, queue: &str, group: &str) {
         let parent = light::split(queue).map(|(parent, _)| parent);
-        if parent.is_none() || parent != parent_of(&self.shared, group).as_deref() {
+        if parent.is_none() || parent != parent_of(&self.shared.tables, group).as_deref() {
             return;
         }
         // A lite group makes no pull that would take the pending reset.

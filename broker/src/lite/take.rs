@@ -48,7 +48,7 @@ struct Read {
 /// Writes a successful response, or says what the pop has to wait for.
 pub(super) fn attempt(lite: &Lite, poll: &Poll, patience: Patience, out: &mut BytesMut) -> Attempt {
     let shared = &lite.shared;
-    let topic = parent(shared, &poll.parent)?;
+    let topic = parent(&shared.tables, &poll.parent)?;
     let config = shared.tables.group(&poll.group)?;
     check_readable(shared, &topic, &config)?;
     shared.role.check_tables_complete()?;

@@ -199,7 +199,10 @@ fn bounds(shared: &Shared, cell: &Cell, stored: Option<i64>) -> Bounds {
             .store
             .log_offset_of(topic, queue, 0)
             .map_or(true, |first| first.is_some_and(is_near));
-    let is_new = stored.is_none() && shared.is_new_queue(topic, place.group.as_str(), queue as i32);
+    let is_new = stored.is_none()
+        && shared
+            .tables
+            .is_new_queue(topic, place.group.as_str(), queue as i32);
     Bounds {
         min: offset(seen.min),
         max: offset(seen.max),

@@ -69,7 +69,8 @@ pub(super) fn deliver(pops: &Pops) {
     if at >= end {
         return;
     }
-    let delivered_before = timer::java::read_checkpoint(shared).map_or(0, |it| it.read_time);
+    let delivered_before =
+        timer::java::read_checkpoint(&shared.settings).map_or(0, |it| it.read_time);
     let mut copied = 0_u64;
     while at < end {
         let outcome = shared.read_queue(&ReadRequest {

@@ -52,7 +52,10 @@ pub(crate) fn query(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// the first message came between the two questions: it would never be consumed.
 fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool, Failure> {
     let (topic, id) = (header.topic.as_ref(), header.queue_id);
-    if shared.is_new_queue(topic, &header.consumer_group, id) {
+    if shared
+        .tables
+        .is_new_queue(topic, &header.consumer_group, id)
+    {
         return Ok(true);
     }
     let queue = queue_number(id);
@@ -62,7 +65,7 @@ fn begins_at_0(shared: &Shared, header: &QueryConsumerOffset<'_>) -> Result<bool
         return Ok(config.is_some_and(|config| (0..config.read_queue_nums).contains(&id)));
     }
     // A message in the archive is far back.
-    if volume.min > 0 || shared.retained_start(topic, queue) > 0 {
+    if volume.min > 0 || shared.reads.starts.retained_start(topic, queue) > 0 {
         return Ok(false);
     }
     // A queue that cannot be read is no new one: "not found" would let the group begin at the end.

@@ -323,7 +323,7 @@ fn admit<'a>(
         shared.admit_offset(call, &topic, group, header.queue_id)?;
     }
     let (filter, text) = filter_of(shared, &header, &config)?;
-    let reading = shared.reading(call, &header.topic, group)?;
+    let reading = shared.access.reading(call, &header.topic, group)?;
     header.max_msg_nums = reading.shorten(header.max_msg_nums);
     Ok(Some(Admitted {
         header,

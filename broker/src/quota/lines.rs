@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 
 use super::{Quotas, queue::Queue};
 use crate::shared::{
-    Call, Shared,
+    Call, RoleState,
     limits::{Cause, HeldBytes},
 };
 
@@ -135,8 +135,8 @@ impl Quotas {
     /// Passes a connection's held sends on if this broker cannot serve them. The caller has entered the gate.
     pub(crate) fn hand_over(&self, conn: &Connection) {
         let line = self.lines.get(conn.id());
-        if let Some(line) = line.filter(|_| is_leaving(&self.shared)) {
-            line.release(&self.shared, true);
+        if let Some(line) = line.filter(|_| is_leaving(&self.shared.role)) {
+            line.release(&self.shared.role, true);
         }
     }
 
@@ -145,19 +145,19 @@ impl Quotas {
         let all: Vec<_> = self.lines.by_connection.lock().values().cloned().collect();
         for line in all {
             let _admission = self.shared.role.gate().enter();
-            line.release(&self.shared, true);
+            line.release(&self.shared.role, true);
         }
     }
 }
 
-fn is_leaving(shared: &Shared) -> bool {
-    shared.role.is_stopping() || shared.role.member().is_some_and(|it| !it.admits_progress())
+fn is_leaving(role: &RoleState) -> bool {
+    role.is_stopping() || role.member().is_some_and(|it| !it.admits_progress())
 }
 
 impl Line {
     /// Serves one group of the sends that are due, or `all` sends. The caller has entered the gate.
-    fn release(&self, shared: &Shared, all: bool) {
-        let (mut queue, is_leaving) = (self.queue.lock(), is_leaving(shared));
+    fn release(&self, role: &RoleState, all: bool) {
+        let (mut queue, is_leaving) = (self.queue.lock(), is_leaving(role));
         let (all, now) = (all || is_leaving, Instant::now());
         if all {
             queue.hasten(now);
@@ -209,6 +209,6 @@ async fn run(quotas: Arc<Quotas>, line: Arc<Line>) {
             },
         }
         let _admission = shared.role.gate().enter();
-        line.release(shared, false);
+        line.release(&shared.role, false);
     }
 }

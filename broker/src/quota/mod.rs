@@ -62,7 +62,7 @@ pub(crate) struct Quotas {
 impl Quotas {
     pub(crate) fn new(shared: Arc<Shared>) -> Arc<Self> {
         shared.attach_table(&shared.access.limits.table);
-        shared.refresh_all_quotas();
+        shared.access.refresh_all_quotas();
         Arc::new_cyclic(|this| Self {
             shared,
             this: this.clone(),
@@ -104,7 +104,7 @@ impl Subsystem for Quotas {
     }
 
     fn checkpoint(&self) -> Result<(), PersistError> {
-        self.shared.refresh_user_quotas();
+        self.shared.access.refresh_user_quotas();
         self.table().compact()
     }
 
@@ -132,8 +132,11 @@ impl OptionalTable for Quotas {
 
     fn refresh_after(&self, change: Option<&[u8]>) {
         match change.and_then(ConfigTable::<StoredQuota>::keys_in) {
-            Some(keys) => self.shared.refresh_quotas(keys.iter().map(String::as_str)),
-            None => self.shared.refresh_all_quotas(),
+            Some(keys) => self
+                .shared
+                .access
+                .refresh_quotas(keys.iter().map(String::as_str)),
+            None => self.shared.access.refresh_all_quotas(),
         }
     }
 }

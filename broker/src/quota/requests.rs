@@ -10,7 +10,11 @@ use rmq_protocol::body::{QuotaEntry, QuotaKind, QuotaList};
 use rmq_types::{GroupName, TopicName};
 
 use super::{Quotas, usage::LISTED_MAX};
-use crate::shared::{Answer, Call, Failure, Shared, access::READ, success};
+use crate::shared::{
+    Answer, Call, Failure, Shared,
+    access::{Access, READ},
+    success,
+};
 
 /// `SET_QUOTAS`.
 pub(crate) fn set(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
@@ -73,8 +77,8 @@ pub(crate) fn usage(quotas: &Arc<Quotas>, call: &Call<'_>) -> Answer {
     clippy::unnecessary_wraps,
     reason = "all handlers have one signature, also those that cannot fail"
 )]
-pub(crate) fn table(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    Ok(success().with_body(shared.access.limits.table.whole()))
+pub(crate) fn table(access: &Access, _call: &Call<'_>) -> Answer {
+    Ok(success().with_body(access.limits.table.whole()))
 }
 
 fn visible_to(shared: &Shared, call: &Call<'_>) -> impl Fn(QuotaKind, &str) -> bool + use<> {

@@ -8,7 +8,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Weak},
+    sync::Weak,
     time::Duration,
 };
 
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 use super::Quotas;
-use crate::shared::{Answer, Call, Failure, Shared, limits::Share, success};
+use crate::shared::{Answer, Call, Failure, access::Access, limits::Share, success};
 
 const PERIOD: Duration = Duration::from_millis(250);
 const RESPONSE_MAX: Duration = Duration::from_secs(1);
@@ -34,8 +34,8 @@ struct Report {
     share: Share,
 }
 
-fn take_own(shared: &Shared) -> Vec<Report> {
-    let meters = shared.access.limits.all_meters().into_iter();
+fn take_own(access: &Access) -> Vec<Report> {
+    let meters = access.limits.all_meters().into_iter();
     let reports = meters.filter_map(|meter| {
         let share = meter.take_share();
         (share != Share::default()).then(|| Report {
@@ -47,20 +47,20 @@ fn take_own(shared: &Shared) -> Vec<Report> {
     reports.collect()
 }
 
-fn charge(shared: &Shared, reports: &[Report]) {
+fn charge(access: &Access, reports: &[Report]) {
     for report in reports {
-        if let Some(meter) = shared.meter(report.kind, &report.name) {
+        if let Some(meter) = access.meter(report.kind, &report.name) {
             meter.add_share(report.share, PERIOD);
         }
     }
 }
 
 /// `SHARE_QUOTA_READS`, at a replica.
-pub(crate) fn exchange(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+pub(crate) fn exchange(access: &Access, call: &Call<'_>) -> Answer {
     let reports: Vec<Report> = serde_json::from_slice(call.body)
         .map_err(|error| Failure::parameter(format!("cannot parse the list of reads: {error}")))?;
-    let own = take_own(shared);
-    charge(shared, &reports);
+    let own = take_own(access);
+    charge(access, &reports);
     Ok(success().with_body(serde_json::to_vec(&own).unwrap_or_default()))
 }
 
@@ -99,7 +99,7 @@ impl Replicas {
             return;
         }
         // An address that is new here is not told these, which may have piled up too.
-        self.tell("", &take_own(shared));
+        self.tell("", &take_own(&shared.access));
         for address in addresses {
             if !self.asked.insert(address.clone()) {
                 continue;
@@ -126,7 +126,7 @@ impl Replicas {
         };
         quotas.unreached.lock().remove(&address);
         if self.current.contains(&address) {
-            charge(&quotas.shared, &reports);
+            charge(&quotas.shared.access, &reports);
             self.tell(&address, &reports);
         }
         self.current.insert(address);

@@ -26,6 +26,7 @@ use rustc_hash::FxBuildHasher;
 use super::{HeldServer, Quotas};
 use crate::shared::{
     Call, Failure, Shared,
+    access::Access,
     limits::{Amount, Cause, Limits, Meters},
     namespace,
 };
@@ -97,7 +98,7 @@ impl<'a> Toll<'a> {
         let user = quotas.shared.access.user_name(call);
         if self.topic != topic || self.user != user.unwrap_or_default() {
             self.settle();
-            self.meters = quotas.shared.meters(user, &topic, None);
+            self.meters = quotas.shared.access.meters(user, &topic, None);
             (*topic).clone_into(&mut self.topic);
             user.unwrap_or_default().clone_into(&mut self.user);
         }
@@ -143,7 +144,7 @@ impl<'a> Toll<'a> {
             self.clear = Some(connection);
             return None;
         }
-        let (due, cause) = lines.last_of(connection, lane(&self.quotas.shared, call))?;
+        let (due, cause) = lines.last_of(connection, lane(&self.quotas.shared.access, call))?;
         Some((due.saturating_duration_since(self.now), cause))
     }
 
@@ -167,7 +168,7 @@ impl<'a> Toll<'a> {
         room.cause.note_hold(self.now, due);
         self.clear = None;
         self.quotas
-            .hold(server, call, (lane(shared, call), due), room);
+            .hold(server, call, (lane(&shared.access, call), due), room);
         Ok(())
     }
 
@@ -196,16 +197,18 @@ pub(crate) fn refund(shared: &Shared, call: &Call<'_>) {
     // A retry may have passed free.
     if !topic.starts_with(system::RETRY_PREFIX) {
         let user = shared.access.user_name(call);
-        shared
-            .meters(user, &topic, None)
-            .refund(user.unwrap_or_default(), amount, Instant::now());
+        shared.access.meters(user, &topic, None).refund(
+            user.unwrap_or_default(),
+            amount,
+            Instant::now(),
+        );
     }
 }
 
 /// Charges a send-back of a message that its user has not read, and refuses it where a send would be refused.
 pub(crate) fn pay_send_back(shared: &Shared, call: &Call<'_>, bytes: u64) -> Result<(), Failure> {
-    let (user, now) = (shared.limited_user(call), Instant::now());
-    let meters = shared.meters(user, "", None);
+    let (user, now) = (shared.access.limited_user(call), Instant::now());
+    let meters = shared.access.meters(user, "", None);
     if meters.take_back(bytes) {
         return Ok(());
     }
@@ -280,8 +283,8 @@ fn measure<'c>(shared: &Shared, call: &Call<'c>) -> (Cow<'c, str>, Amount) {
 
 /// One producer on a connection. All producers of a JVM share a connection, and so do all gRPC clients of a proxy,
 /// which names the topic as their group; none of them waits for the quota of another.
-fn lane(shared: &Shared, call: &Call<'_>) -> u64 {
-    FxBuildHasher.hash_one((shared.access.user_name(call), producer_group(call)))
+fn lane(access: &Access, call: &Call<'_>) -> u64 {
+    FxBuildHasher.hash_one((access.user_name(call), producer_group(call)))
 }
 
 fn producer_group<'c>(call: &Call<'c>) -> Option<&'c str> {

@@ -30,7 +30,7 @@ impl Quotas {
         let created = [QuotaKind::Topic, QuotaKind::ConsumerGroup].map(|it| shared.created(it));
         // After a restart, a creator under the default has no meter yet.
         for creator in created.iter().flat_map(|counts| counts.keys()) {
-            shared.meter(QuotaKind::User, creator);
+            shared.access.meter(QuotaKind::User, creator);
         }
         let meters = shared.access.limits.all_meters();
         let visible = meters.iter().filter(|it| is_visible(it.kind, &it.name));

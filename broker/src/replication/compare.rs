@@ -10,6 +10,7 @@ use rmq_protocol::{
     header::{FETCH_LOG_RANGE, FetchLogRange},
     remoting::{Command, response_code},
 };
+use rmq_store::MessageStore;
 use rmq_types::CommitLogOffset;
 use tokio::{task::spawn_blocking, time::sleep};
 
@@ -35,12 +36,12 @@ pub(crate) enum Likeness {
 }
 
 /// Answers a peer's request for a checksum. Waits for the disk.
-pub(crate) fn answer(shared: &Shared, range: Range<CommitLogOffset>) -> Answer {
+pub(crate) fn answer(store: &MessageStore, range: Range<CommitLogOffset>) -> Answer {
     if range.end > range.start.advance(RANGE_BYTES_MAX) {
         let reason = format!("a checksum covers at most {RANGE_BYTES_MAX} bytes");
         return Err(Failure::parameter(reason));
     }
-    let digest = shared.store.digest(range);
+    let digest = store.digest(range);
     let digest = digest.map_or_else(|| "none".to_owned(), |digest| digest.to_string());
     Ok(success().with_ext(DIGEST_FIELD, digest))
 }

@@ -372,7 +372,7 @@ fn take_changes(
             if on_damage == OnDamage::Wait {
                 return Ok(false);
             }
-            shared.note_skip(&request, outcome.next);
+            shared.reads.damage.note_skip(&request, outcome.next);
             taking.skipped_to(shared, log, outcome.next + 1);
             continue;
         }

@@ -16,7 +16,7 @@ pub(crate) use rmq_requests::peer::QUEUE_ENDS;
 
 use super::status;
 use crate::shared::{
-    Answer, Call, Failure, NEXT_PAGE_FIELD, PAGE_FIELD, Replication, Shared,
+    Answer, Call, Failure, NEXT_PAGE_FIELD, PAGE_FIELD, Replication, RoleState, Shared,
     change_log::{light_ends, old_queues},
     role::Stage,
     success,
@@ -31,21 +31,21 @@ pub(super) const JAVA_UNTIL_FIELD: &str = "rmqJavaUntil";
 /// In the same answer: where the master's log begins.
 pub(crate) const LOG_MIN_FIELD: &str = "rmqLogMin";
 
-pub(super) fn member(shared: &Shared) -> Result<&Arc<Replication>, Failure> {
+pub(super) fn member(role: &RoleState) -> Result<&Arc<Replication>, Failure> {
     let none = || Failure::system("this broker is not in controller mode and has no replicas");
-    shared.role.member().ok_or_else(none)
+    role.member().ok_or_else(none)
 }
 
 /// 1008: a controller says that there is a new master.
-pub(crate) fn role_changed(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    member(shared)?.beat.notify_one();
+pub(crate) fn role_changed(role: &RoleState, _call: &Call<'_>) -> Answer {
+    member(role)?.beat.notify_one();
     Ok(success())
 }
 
 /// Ours: a controller wants a heartbeat at once, with its round.
 pub(crate) fn report_now(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: ReportNow<'_> = call.decode()?;
-    let replication = member(shared)?;
+    let replication = member(&shared.role)?;
     if header.broker_name == shared.identity.name.as_str() && header.round > 0 {
         replication.note_round(header.round.unsigned_abs());
     }
@@ -55,7 +55,7 @@ pub(crate) fn report_now(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Ours: refuse writes for a while, for a switchover.
 pub(crate) fn fence(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: FenceWrites<'_> = call.decode()?;
-    let replication = member(shared)?;
+    let replication = member(&shared.role)?;
     let millis = u64::try_from(header.millis).map_err(|_| {
         Failure::parameter(format!(
             "{} is not a valid duration in milliseconds",
@@ -80,7 +80,7 @@ pub(crate) fn fence(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// 906: where replicas are served. The body is the state of a migration, if there has been one.
 pub(crate) fn exchange_ha(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
     let store = &shared.store;
-    let replication = member(shared)?;
+    let replication = member(&shared.role)?;
     if !replication.is_master() {
         // As Java: a success that says nothing.
         return Ok(success());
@@ -102,7 +102,7 @@ pub(crate) fn exchange_ha(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
 
 /// Ours: where the queues ended before the log of a replica begins. May wait for the disk.
 pub(crate) fn queue_ends(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let replication = member(shared)?;
+    let replication = member(&shared.role)?;
     if !replication.is_master() && !replication.state().followed {
         return Err(Failure::system(
             "this broker is not master and has not compared its log with the master's",
@@ -150,7 +150,7 @@ pub(crate) fn ha_status(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
 
 /// 1007: where each epoch begins in the log.
 pub(crate) fn epoch_cache(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
-    let replication = member(shared)?;
+    let replication = member(&shared.role)?;
     let (entries, id) = {
         let state = replication.state();
         (state.stored_epochs().entries().to_vec(), state.id)

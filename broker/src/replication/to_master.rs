@@ -380,7 +380,7 @@ impl Link<'_> {
             if heard {
                 // Only now: this walks records and answers readers, and senders wait for the word above.
                 let confirmed = self.machine(|replica, _| Ok(replica.confirmed()))?;
-                self.replication.show(self.shared, confirmed);
+                self.replication.show(&self.shared.store, confirmed);
             }
         }
     }

@@ -97,7 +97,7 @@ async fn ask_replicas(shared: &Arc<Shared>, replication: &Replication) -> Option
 /// A master asks this replica for a lease.
 pub(crate) fn vouch(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let header: Vouch<'_> = call.decode()?;
-    let replication = member(shared)?;
+    let replication = member(&shared.role)?;
     let epoch = MasterEpoch::new(header.master_epoch);
     let master = BrokerId::new(header.master_broker_id.unsigned_abs());
     let history = header.history.map(|history| HistoryId(history as u64));

@@ -91,7 +91,7 @@ pub(crate) fn topic_for_send(
         ..TopicConfig::named(topic)
     };
     shared.create_within_quota(call, (QuotaKind::Topic, &[topic.to_owned()]), || {
-        shared.charge_topic(&shared.payer(call, Kept::Topic), &made)?;
+        shared.charge_topic(&shared.access.payer(call, Kept::Topic), &made)?;
         tracing::info!(topic, queues, "creating a topic automatically for a send");
         shared.add_topic(made)
     })

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use rmq_auth::Actions;
 use rmq_protocol::{body::TopicConfig, lite, message::properties::names, remoting::response_code};
+use rmq_store::MessageStore;
 use rmq_types::light::{self, LITE_BYTES_MAX, SEPARATOR};
 
 use super::{Sends, scan::Scan, target::Target};
@@ -61,25 +62,25 @@ impl Dispatch {
         }
         shared.role.require(Capability::LightQueues)?;
         if settings.enable_lmq_quota {
-            self.reserve(shared, settings, &names)?;
+            self.reserve(&shared.store, settings, &names)?;
         }
         Ok(Some(names))
     }
 
     fn reserve(
         &mut self,
-        shared: &Shared,
+        store: &MessageStore,
         settings: &Settings,
         names: &str,
     ) -> Result<(), Failure> {
         let is_new =
-            |name: &&str| shared.store.light_queue(name).is_none() && !self.created.contains(*name);
+            |name: &&str| store.light_queue(name).is_none() && !self.created.contains(*name);
         let new: Vec<_> = names
             .split(SEPARATOR)
             .filter(is_new)
             .map(str::to_owned)
             .collect();
-        let count = shared.store.light_queue_count() + self.created.len();
+        let count = store.light_queue_count() + self.created.len();
         let max = settings.max_lmq_consume_queue_num.get() as usize;
         if !new.is_empty() && count + new.len() > max {
             let remark = format!(
@@ -111,7 +112,7 @@ pub(super) fn charge(
         Target::Half => shared.settings.get().file_reserved_time.get() * 3_600_000,
     };
     let things = new.map(|name| (key(&[name]), light_bytes(&[name])));
-    let payer = shared.payer(call, Kept::LightQueue);
+    let payer = shared.access.payer(call, Kept::LightQueue);
     shared.enter(&payer, Kept::LightQueue, things, (millis, 100))
 }
 

@@ -23,7 +23,7 @@ use rmq_store::{AppendError, Appended};
 use rmq_types::Timestamp;
 
 use crate::{
-    config::{Settings, WhenFull},
+    config::{LiveSettings, Settings, WhenFull},
     delay::Delays,
     metrics::Tally,
     quota,
@@ -167,7 +167,7 @@ fn finish(
 ) {
     let term = shared.role.term();
     let fields = shared.writes.own_fields.of(settings);
-    let appended = group.append(shared);
+    let appended = group.append(&shared.store);
     let waits = shared.answers_late(settings);
     let is_late = |one: &Prepared<'_>| waits && one.wants_reply && one.wait;
     let deposed = shared.role.may_not_answer();
@@ -184,7 +184,7 @@ fn finish(
                 refuse(
                     shared,
                     &prepared.call,
-                    &not_stored(shared, error),
+                    &not_stored(&shared.settings, error),
                     tally,
                     out,
                 );
@@ -201,14 +201,14 @@ fn finish(
         if !prepared.wants_reply {
             tally.add(prepared.answered(response_code::SUCCESS));
         } else if is_late(prepared) {
-            late.push(shared, &stored);
+            late.push(&shared.identity, &stored);
             late_end = Some(last.end);
         } else if let Some(failure) = &deposed {
             tally.add(prepared.answered(failure.code));
             write_failure(out, prepared.opaque, failure);
         } else {
             tally.add(prepared.answered(response_code::SUCCESS));
-            stored.write(shared, fields, out);
+            stored.write(&shared.identity, fields, out);
         }
     }
     // Whoever has an answer finds its message in the figures.
@@ -226,10 +226,10 @@ fn finish(
 
 /// The refusal of a send that the store did not take.
 #[cold]
-fn not_stored(shared: &Shared, error: &AppendError) -> Failure {
+fn not_stored(settings: &LiveSettings, error: &AppendError) -> Failure {
     let mut failure = Failure::from(error);
     if matches!(error, AppendError::DiskFull) {
-        let settings = shared.settings.get();
+        let settings = settings.get();
         if settings.has_archive() && matches!(settings.archive_when_full, WhenFull::RefuseSends) {
             failure.remark.push_str(
                 ". With archiveWhenFull=RefuseSends, the archive holds the log on the volume until it is \

@@ -16,7 +16,7 @@ use rmq_protocol::{
     order::{PAUSE_MILLIS, STAMP},
     remoting::request_code,
 };
-use rmq_store::{Append, AppendError, Appended};
+use rmq_store::{Append, AppendError, Appended, MessageStore};
 use rmq_types::{Timestamp, light::dispatches, limits, system};
 
 use super::{
@@ -26,7 +26,7 @@ use super::{
     target::{Target, queue_of_priority},
 };
 use crate::{
-    config::Settings,
+    config::{Identity, Settings},
     delay,
     metadata::PERM_WRITE,
     metrics::{Answered, MessageType, Outcome},
@@ -93,12 +93,12 @@ impl Prepared<'_> {
     }
 
     /// What recalls its message, if that is a timer message.
-    pub(super) fn recall_handle(&self, shared: &Shared, unique_key: &str) -> Option<String> {
+    pub(super) fn recall_handle(&self, identity: &Identity, unique_key: &str) -> Option<String> {
         let Target::Timer(slot) = self.target else {
             return None;
         };
         Some(timer::request::recall_handle(
-            &shared.identity,
+            identity,
             &self.topic,
             slot,
             unique_key,
@@ -609,7 +609,7 @@ impl<'a> Group<'a> {
     }
 
     /// Appends all messages of the group under one lock of the store.
-    pub(crate) fn append(self, shared: &Shared) -> AppendedGroup<'a> {
+    pub(crate) fn append(self, store: &MessageStore) -> AppendedGroup<'a> {
         let mut results = Vec::with_capacity(self.messages.len());
         if !self.messages.is_empty() {
             let appends: Vec<Append<'_>> = self
@@ -631,7 +631,7 @@ impl<'a> Group<'a> {
                 .collect();
             let patience = self.settings.wait_time_mills_in_send_queue.get();
             let patience = Duration::from_millis(patience.unsigned_abs());
-            shared.store.append_within(patience, &appends, &mut results);
+            store.append_within(patience, &appends, &mut results);
         }
         for (index, charge) in self.halves {
             if let Some(Ok(half)) = results.get(index) {

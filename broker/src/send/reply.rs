@@ -16,6 +16,7 @@ use rmq_types::CommitLogOffset;
 
 use super::Prepared;
 use crate::{
+    config::Identity,
     metrics::Tally,
     shared::{
         Failure, Shared,
@@ -40,35 +41,35 @@ pub(super) struct Stored<'a> {
 
 impl Stored<'_> {
     /// Writes the answer of success.
-    pub(super) fn write(&self, shared: &Shared, fields: &ReadyFields, out: &mut BytesMut) {
+    pub(super) fn write(&self, identity: &Identity, fields: &ReadyFields, out: &mut BytesMut) {
         let (mut room, mut many) = ([0; 56], Vec::new());
         let ids = if self.results.len() == 1 {
-            offset_id(shared, self.first.offset).digits(&mut room)
+            offset_id(identity, self.first.offset).digits(&mut room)
         } else {
-            self.push_ids(shared, &mut many);
+            self.push_ids(identity, &mut many);
             &many
         };
         let code = response_code::SUCCESS;
-        self.numbers(shared)
+        self.numbers(identity)
             .write(fields, code, (ids, self.keys), out);
     }
 
     /// Offset ids of all its messages, with commas between them.
-    fn push_ids(&self, shared: &Shared, out: &mut Vec<u8>) {
+    fn push_ids(&self, identity: &Identity, out: &mut Vec<u8>) {
         for (index, appended) in self.results.iter().flatten().enumerate() {
             if index > 0 {
                 out.push(b',');
             }
-            out.extend_from_slice(offset_id(shared, appended.offset).digits(&mut [0; 56]));
+            out.extend_from_slice(offset_id(identity, appended.offset).digits(&mut [0; 56]));
         }
     }
 
-    fn numbers(&self, shared: &Shared) -> Numbers {
+    fn numbers(&self, identity: &Identity) -> Numbers {
         Numbers {
             opaque: self.prepared.opaque,
             queue_id: self.prepared.answer_queue,
             queue_offset: self.first.queue_offset.get(),
-            recall_handle: self.prepared.recall_handle(shared, self.keys),
+            recall_handle: self.prepared.recall_handle(identity, self.keys),
         }
     }
 }
@@ -139,14 +140,14 @@ impl SendReplies {
         }
     }
 
-    pub(super) fn push(&mut self, shared: &Shared, stored: &Stored<'_>) {
+    pub(super) fn push(&mut self, identity: &Identity, stored: &Stored<'_>) {
         let (ids, keys) = (self.ids.len(), self.keys.len());
-        stored.push_ids(shared, &mut self.ids);
+        stored.push_ids(identity, &mut self.ids);
         self.keys.push_str(stored.keys);
         self.replies.push(SendReply {
             conn: Arc::clone(stored.prepared.call.conn),
             code: stored.prepared.code,
-            numbers: stored.numbers(shared),
+            numbers: stored.numbers(identity),
             ids: ids..self.ids.len(),
             keys: keys..self.keys.len(),
         });
@@ -165,9 +166,9 @@ impl SendReplies {
     }
 }
 
-pub(crate) fn offset_id(shared: &Shared, offset: CommitLogOffset) -> OffsetId {
+pub(crate) fn offset_id(identity: &Identity, offset: CommitLogOffset) -> OffsetId {
     OffsetId {
-        host: shared.identity.address,
+        host: identity.address,
         offset: offset.get() as i64,
     }
 }

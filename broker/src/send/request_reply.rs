@@ -187,7 +187,7 @@ fn store(
     let bytes = u64::from(appended.bytes);
     shared.stats.stored(topic, MessageType::Normal, (1, bytes));
     let mut id = String::new();
-    send::offset_id(shared, appended.offset).write(&mut id);
+    send::offset_id(&shared.identity, appended.offset).write(&mut id);
     Ok(receipt(&id, appended.queue_offset.get() as i64))
 }
 

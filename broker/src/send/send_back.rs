@@ -117,7 +117,7 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     // The producer may have chosen that name, and statistics go only with their topic.
     let origin = origin.filter(|it| shared.tables.topics().contains(it));
     let origin = origin.unwrap_or(record.topic);
-    let payer = shared.payer(call, Kept::Setting);
+    let payer = shared.access.payer(call, Kept::Setting);
     let counted = shared.counted_group(&payer, Stat::SendBackNums, origin, group);
     let key = reader_key(origin, counted);
     shared.stats.add(Stat::SendBackNums, &key, 1);

@@ -77,7 +77,7 @@ impl Server {
             ) {
                 Ok(true) => {}
                 Ok(false) => self.serve_here(conn, request, out),
-                Err(failure) => self.features.shared.reply(&call, Err(failure), out),
+                Err(failure) => call.reply(&self.features.shared.stats, Err(failure), out),
             }
         }
     }
@@ -87,9 +87,7 @@ impl Server {
             && !rmq_requests::class(request.header.code).is_served_while_stopping()
         {
             let call = Call::new(conn, request, Instant::now());
-            self.features
-                .shared
-                .reply(&call, Err(Failure::stopping()), out);
+            call.reply(&self.features.shared.stats, Err(Failure::stopping()), out);
             return;
         }
         self.serve_in_groups(conn, std::slice::from_ref(request), out);
@@ -113,7 +111,7 @@ impl Server {
                 }) => self.serve_group(run, &mut admission, &call, rest, out),
                 Ok(row) => {
                     if let Some(answer) = self.serve_one(row, &call, out).transpose() {
-                        self.features.shared.reply(&call, answer, out);
+                        call.reply(&self.features.shared.stats, answer, out);
                     }
                     1
                 }
@@ -160,7 +158,7 @@ impl Server {
 
     fn halt(&self, call: &Call<'_>, halt: Halt, out: &mut Outbox) {
         if let Halt::Refused(failure) = halt {
-            self.features.shared.reply(call, Err(failure), out);
+            call.reply(&self.features.shared.stats, Err(failure), out);
         }
     }
 
@@ -208,7 +206,7 @@ fn pass_reply_on(shared: &Arc<Shared>, kept: KeptCall, needs: Needs) -> Result<(
             pushed.finish(shared, call)
         });
         if let Err(failure) = begun {
-            shared.reply_later(&kept.call(), Err(failure));
+            kept.call().reply_later(&shared.stats, Err(failure));
         }
     })
 }
@@ -218,7 +216,7 @@ impl Service for Server {
         let _admission = self.enter();
         if forward::are_direct(
             &self.features.forwarding,
-            &self.features.shared,
+            &self.features.shared.role,
             [conn.id()],
         ) {
             self.serve_in_groups(conn, requests, out);
@@ -235,7 +233,7 @@ impl Service for Server {
         let _admission = self.enter();
         if !forward::are_direct(
             &self.features.forwarding,
-            &self.features.shared,
+            &self.features.shared.role,
             all.iter().map(|one| one.conn.id()),
         ) {
             for (one, out) in all.iter().zip(outs) {

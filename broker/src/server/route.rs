@@ -37,7 +37,7 @@ pub(super) fn acks(
 pub(super) fn change_invisible(features: &Arc<Features>, call: &Call<'_>, out: &mut Outbox) {
     if is_lite(call.header) {
         let answer = lite::ack::change(&features.lite, call);
-        features.shared.reply(call, answer, out);
+        call.reply(&features.shared.stats, answer, out);
     } else {
         pop::handler::serve_direct(&features.pops, call, out);
     }

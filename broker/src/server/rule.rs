@@ -140,7 +140,8 @@ pub(super) const LITE_CLIENT_GET: Rule = Rule::Use(|on| {
 pub(super) const LITE_GROUP_GET: Rule = Rule::Use(|on| {
     let group = on.group_field("group");
     on.group(&group, READ)?;
-    crate::lite::parent_of(on.shared, &group).map_or(Ok(()), |parent| on.topic(&parent, READ))
+    crate::lite::parent_of(&on.shared.tables, &group)
+        .map_or(Ok(()), |parent| on.topic(&parent, READ))
 });
 pub(super) const LITE_DISPATCH: Rule = Rule::Use(|on| on.group(&on.group_field("group"), COMMIT));
 

@@ -54,11 +54,11 @@ pub(crate) struct Row {
     pub(super) rule: Rule,
 }
 
-/// Binds a handler to the field of [`Features`] that it takes; without a field it takes them all.
+/// Binds a handler to the field of [`Features`], or the part of `shared`, that it takes; without a field it takes them all.
 macro_rules! run {
     (Direct($state:ident, $handler:path)) => { Run::Direct(|all, call, out| $handler(&all.$state, call, out)) };
     (Poll($state:ident, $handler:path)) => { Run::Poll(|all, call, out| $handler(&all.$state, call, out)) };
-    ($kind:ident($state:ident, $handler:path)) => { Run::$kind(|all, call| $handler(&all.$state, call)) };
+    ($kind:ident($($state:ident).+, $handler:path)) => { Run::$kind(|all, call| $handler(&all.$($state).+, call)) };
     ($kind:ident $(($handler:path))?) => { Run::$kind $(($handler))? };
 }
 

@@ -11,7 +11,7 @@ use std::{
 
 use parking_lot::Mutex;
 use rmq_protocol::remoting::response_code;
-use rmq_store::{DamagedRange, Patience, ReadOutcome, ReadRequest, ReadStatus};
+use rmq_store::{DamagedRange, MessageStore, Patience, ReadOutcome, ReadRequest, ReadStatus};
 use rmq_types::{CommitLogOffset, MasterEpoch};
 
 use super::{Failure, Shared};
@@ -55,6 +55,17 @@ impl Damage {
     /// How often a reader has skipped a damaged record since the start.
     pub(crate) fn skipped(&self) -> u64 {
         self.skipped.load(Ordering::Relaxed)
+    }
+
+    /// Logs and counts that a reader goes on without message `index`.
+    pub(crate) fn note_skip(&self, request: &ReadRequest<'_>, index: i64) {
+        tracing::error!(
+            topic = ?request.topic,
+            queue = request.queue_id,
+            offset = index,
+            "a consumer is skipping a damaged message that could not be repaired"
+        );
+        self.skipped.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -119,50 +130,11 @@ impl Shared {
     #[inline]
     fn noting_skips(&self, request: &ReadRequest<'_>, outcome: ReadOutcome) -> ReadOutcome {
         if self.store.has_damage() {
-            for index in self.skipped_by(request, &outcome) {
-                self.note_skip(request, index);
+            for index in skipped_by(&self.store, request, &outcome) {
+                self.reads.damage.note_skip(request, index);
             }
         }
         outcome
-    }
-
-    /// The damaged messages that a read wanted and passed.
-    #[cold]
-    fn skipped_by(&self, request: &ReadRequest<'_>, outcome: &ReadOutcome) -> Vec<i64> {
-        let scanned = matches!(
-            outcome.status,
-            ReadStatus::Found
-                | ReadStatus::NoMatchedMessage
-                | ReadStatus::MessageWasRemoving
-                | ReadStatus::NotInMemory
-                | ReadStatus::Damaged
-        );
-        if !scanned || outcome.next - request.offset == outcome.messages.len() as i64 {
-            return Vec::new();
-        }
-        let ranges = self.store.damage().ranges;
-        // The entry of a record whose header is lost has no tag.
-        let is_damaged = |index: &i64| {
-            let entry = self.store.entry_of(request.topic, request.queue_id, *index);
-            entry.is_some_and(|(at, _, tag)| {
-                covers(&ranges, at) && (tag == 0 || (request.filter)(tag))
-            })
-        };
-        (request.offset..outcome.next)
-            .filter(|index| outcome.queue_offsets.binary_search(index).is_err())
-            .filter(is_damaged)
-            .collect()
-    }
-
-    /// Logs and counts that a reader goes on without message `index`.
-    pub(crate) fn note_skip(&self, request: &ReadRequest<'_>, index: i64) {
-        tracing::error!(
-            topic = ?request.topic,
-            queue = request.queue_id,
-            offset = index,
-            "a consumer is skipping a damaged message that could not be repaired"
-        );
-        self.reads.damage.skipped.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether a reader at `index` of a queue has to wait for a repair.
@@ -226,4 +198,30 @@ impl Shared {
             )
         })
     }
+}
+
+/// The damaged messages that a read wanted and passed.
+#[cold]
+fn skipped_by(store: &MessageStore, request: &ReadRequest<'_>, outcome: &ReadOutcome) -> Vec<i64> {
+    let scanned = matches!(
+        outcome.status,
+        ReadStatus::Found
+            | ReadStatus::NoMatchedMessage
+            | ReadStatus::MessageWasRemoving
+            | ReadStatus::NotInMemory
+            | ReadStatus::Damaged
+    );
+    if !scanned || outcome.next - request.offset == outcome.messages.len() as i64 {
+        return Vec::new();
+    }
+    let ranges = store.damage().ranges;
+    // The entry of a record whose header is lost has no tag.
+    let is_damaged = |index: &i64| {
+        let entry = store.entry_of(request.topic, request.queue_id, *index);
+        entry.is_some_and(|(at, _, tag)| covers(&ranges, at) && (tag == 0 || (request.filter)(tag)))
+    };
+    (request.offset..outcome.next)
+        .filter(|index| outcome.queue_offsets.binary_search(index).is_err())
+        .filter(is_damaged)
+        .collect()
 }

@@ -116,7 +116,11 @@ impl Shared {
 
     fn is_unretained(&self, bytes: &[u8]) -> bool {
         Record::decode(bytes).is_ok_and(|(record, _)| {
-            record.queue_offset < self.retained_start(record.topic, record.queue_id as u32)
+            record.queue_offset
+                < self
+                    .reads
+                    .starts
+                    .retained_start(record.topic, record.queue_id as u32)
                 || is_for_deleted_topic(&self.store, &record, record.topic)
         })
     }

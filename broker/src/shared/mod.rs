@@ -98,8 +98,8 @@ pub(crate) use work::Workers;
 /// How a handler reaches a client.
 pub(crate) type Channel = Arc<Connection>;
 
-/// The broker as its handlers see it. A function that needs only one or two parts takes those parts; the
-/// methods here span several. `cargo xtask tidy` checks which parts each feature uses.
+/// The broker as its handlers see it. A function that needs only one part takes that part; the methods here span
+/// several. `cargo xtask tidy` checks this, and which parts each feature uses.
 pub(crate) struct Shared {
     pub settings: LiveSettings,
     pub identity: Identity,
@@ -229,7 +229,7 @@ impl Shared {
     pub(crate) fn put_topics(&self, mut topics: Vec<TopicConfig>) -> Result<(), PersistError> {
         self.change_topics(|| {
             for topic in &mut topics {
-                self.carry_order(topic);
+                self.tables.carry_order(topic);
             }
             let adds_queues = self.start_new_queues(&topics)?;
             Ok((self.tables.topics().put(topics, self.now())?, adds_queues))
@@ -343,7 +343,7 @@ impl Shared {
             ..TopicConfig::named(name)
         };
         if let Some(call) = cause {
-            self.charge_topic(&self.payer(call, ledger::Kept::Topic), &topic)?;
+            self.charge_topic(&self.access.payer(call, ledger::Kept::Topic), &topic)?;
         }
         self.add_topic(topic)?;
         self.tables.topic(name)

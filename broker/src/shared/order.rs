@@ -13,7 +13,7 @@ use rmq_protocol::{
 use rmq_store::{ReadOutcome, ReadStatus};
 use rmq_types::Timestamp;
 
-use super::{Failure, Shared, change_log};
+use super::{Failure, Shared, Tables, change_log};
 use crate::files::PersistError;
 
 /// The sends to topics that keep their order.
@@ -76,6 +76,22 @@ pub(crate) fn cut(outcome: &mut ReadOutcome, from: i64, limit: i64) {
     }
 }
 
+impl Tables {
+    /// Gives new settings of a topic what only brokers change. The caller holds `Tables::writing`.
+    pub(super) fn carry_order(&self, topic: &mut TopicConfig) {
+        topic.kept_order = order::is_kept(&topic.attributes).then(Box::default);
+        if topic.kept_order.is_some()
+            && let Some(current) = self.topics().get(&topic.topic_name)
+            && let Some(order) = &current.kept_order
+        {
+            topic.kept_order = Some(order.clone());
+            if order.plan.list.version > 0 {
+                topic.write_queue_nums = current.write_queue_nums;
+            }
+        }
+    }
+}
+
 impl Shared {
     /// As [`limit`], by the present settings. `topic` may be as old as a long poll.
     pub(crate) fn order_limit(&self, topic: &TopicConfig, group: &str, queue: u32) -> Option<i64> {
@@ -91,20 +107,6 @@ impl Shared {
             .then_some(0)
             .or_else(|| limit(order, group, queue).filter(|_| is_member));
         limit.filter(|_| self.is_reader(&topic.topic_name, group))
-    }
-
-    /// Gives new settings of a topic what only brokers change. The caller holds `Tables::writing`.
-    pub(super) fn carry_order(&self, topic: &mut TopicConfig) {
-        topic.kept_order = order::is_kept(&topic.attributes).then(Box::default);
-        if topic.kept_order.is_some()
-            && let Some(current) = self.tables.topics().get(&topic.topic_name)
-            && let Some(order) = &current.kept_order
-        {
-            topic.kept_order = Some(order.clone());
-            if order.plan.list.version > 0 {
-                topic.write_queue_nums = current.write_queue_nums;
-            }
-        }
     }
 
     /// Changes what is stored with a topic that keeps its order; returns whether it differs. Waits for the disk, but

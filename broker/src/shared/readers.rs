@@ -11,7 +11,7 @@ use rmq_protocol::{
 };
 use rmq_types::system;
 
-use super::{Shared, change_log};
+use super::{Shared, Tables, change_log};
 use crate::{files::PersistError, metadata::UNKNOWN_READERS};
 
 /// The number of queues that consumers see. They begin retry topics at the first message by themselves.
@@ -22,6 +22,15 @@ pub(crate) fn readable_queues(config: &TopicConfig) -> i32 {
         return 0;
     }
     config.read_queue_nums
+}
+
+impl Tables {
+    /// Whether a group that was found without an offset must begin at the first message.
+    pub(crate) fn is_new_queue(&self, topic: &str, group: &str, queue: i32) -> bool {
+        // In this order, because the group may have just replaced the stand-in.
+        let has_offset = |group| self.offsets().committed(topic, group, queue).is_some();
+        has_offset(UNKNOWN_READERS) || has_offset(group)
+    }
 }
 
 impl Shared {
@@ -43,18 +52,6 @@ impl Shared {
         !system::is_system_group(group)
             && binding.is_none_or(|it| it.parent != topic)
             && online.is_none_or(|it| it.model != MessageModel::Broadcasting)
-    }
-
-    /// Whether a group that was found without an offset must begin at the first message.
-    pub(crate) fn is_new_queue(&self, topic: &str, group: &str, queue: i32) -> bool {
-        // In this order, because the group may have just replaced the stand-in.
-        let has_offset = |group| {
-            self.tables
-                .offsets()
-                .committed(topic, group, queue)
-                .is_some()
-        };
-        has_offset(UNKNOWN_READERS) || has_offset(group)
     }
 
     /// Prepares the queues that these settings will add. Returns whether there are any.

@@ -7,28 +7,30 @@ use rmq_net::Outbox;
 use rmq_protocol::remoting::{Command, request_code};
 
 use super::{Answer, Call, Failure, KeptCall, Needs, Shared};
-use crate::metrics::Outcome;
+use crate::metrics::{Outcome, Stats};
 
-impl Shared {
+impl Call<'_> {
     /// Responds on the io thread.
-    pub(crate) fn reply(&self, call: &Call<'_>, answer: Answer, out: &mut Outbox) {
-        let response = response_to(call, answer);
-        if !call.header.is_oneway() {
+    pub(crate) fn reply(&self, stats: &Stats, answer: Answer, out: &mut Outbox) {
+        let response = response_to(self, answer);
+        if !self.header.is_oneway() {
             out.send(&response);
         }
-        call.count(&self.stats, response.code);
+        self.count(stats, response.code);
     }
 
     /// Responds from another thread.
-    pub(crate) fn reply_later(&self, call: &Call<'_>, answer: Answer) {
-        let response = response_to(call, answer);
-        let mut answered = call.answered(response.code);
-        if !call.header.is_oneway() {
-            answered.outcome = Outcome::written(&call.conn.send(&response));
+    pub(crate) fn reply_later(&self, stats: &Stats, answer: Answer) {
+        let response = response_to(self, answer);
+        let mut answered = self.answered(response.code);
+        if !self.header.is_oneway() {
+            answered.outcome = Outcome::written(&self.conn.send(&response));
         }
-        self.stats.answered(answered, call.since, 1);
+        stats.answered(answered, self.since, 1);
     }
+}
 
+impl Shared {
     /// Lets a worker run `handler` and respond. Fails if too many requests are waiting.
     pub(crate) fn serve_on_worker(
         self: &Arc<Self>,
@@ -55,7 +57,7 @@ impl Shared {
                     shared.keep(needs, || handler(&shared, &call))
                 };
                 drop(charge);
-                shared.reply_later(&call, answer);
+                call.reply_later(&shared.stats, answer);
             })
     }
 

@@ -78,6 +78,17 @@ impl Starts {
             }
         }
     }
+
+    /// No message below this offset is retained. It says nothing about what the volume no longer holds.
+    #[inline]
+    pub(crate) fn retained_start(&self, topic: &str, queue: u32) -> i64 {
+        if !self.has_any.load(Ordering::Acquire) {
+            return 0;
+        }
+        let state = self.state.read();
+        let starts = state.topics.get(topic);
+        starts.and_then(|it| it.get(&queue).copied()).unwrap_or(0)
+    }
 }
 
 /// How long the volumes keep the log.
@@ -120,16 +131,5 @@ impl Shared {
     /// Messages of the topic that were stored before this time have expired.
     pub(crate) fn retained_since(&self, topic: &str) -> Option<i64> {
         Some(self.retention(topic)?.cutoff(self.now().millis()))
-    }
-
-    /// No message below this offset is retained. It says nothing about what the volume no longer holds.
-    #[inline]
-    pub(crate) fn retained_start(&self, topic: &str, queue: u32) -> i64 {
-        if !self.reads.starts.has_any.load(Ordering::Acquire) {
-            return 0;
-        }
-        let state = self.reads.starts.state.read();
-        let starts = state.topics.get(topic);
-        starts.and_then(|it| it.get(&queue).copied()).unwrap_or(0)
     }
 }

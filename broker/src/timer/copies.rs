@@ -93,7 +93,7 @@ fn read(shared: &Shared, reader: &Reader, offset: u64) -> Result<Option<RecordSl
         ReadAtError::Outside(at) => at >= shared.store.min_offset(),
         ReadAtError::Damaged(_) | ReadAtError::NoRecord(_) => {
             // A read through the queue registers the damage, and knows whether a repair may come.
-            let position = reader.position(shared, offset);
+            let position = reader.position(&shared.store, offset);
             let mut cursor = QueueCursor::new(TIMER_TOPIC, 0, position);
             cursor.read(shared, |_, _| ControlFlow::Break(()));
             cursor.next == position

@@ -29,22 +29,20 @@ fn checkpoint_path(settings: &LiveSettings) -> PathBuf {
 }
 
 /// The checkpoint of the Java broker that used this store or was its master.
-pub(crate) fn read_checkpoint(shared: &Shared) -> Option<TimerCheckpoint> {
+pub(crate) fn read_checkpoint(settings: &LiveSettings) -> Option<TimerCheckpoint> {
     let decode = |bytes: &[u8]| TimerCheckpoint::decode(bytes).ok_or("the file is too short");
-    rmq_files::load(
-        &checkpoint_path(&shared.settings),
-        Checksum::Trailer,
-        decode,
-    )
-    .unwrap_or_else(|error| {
+    rmq_files::load(&checkpoint_path(settings), Checksum::Trailer, decode).unwrap_or_else(|error| {
         tracing::warn!(%error, "timer messages that a Java broker delivered may be repeated");
         None
     })
 }
 
-fn write_checkpoint(shared: &Shared, checkpoint: &TimerCheckpoint) -> Result<(), PersistError> {
+fn write_checkpoint(
+    settings: &LiveSettings,
+    checkpoint: &TimerCheckpoint,
+) -> Result<(), PersistError> {
     files::write(
-        &checkpoint_path(&shared.settings),
+        &checkpoint_path(settings),
         &checkpoint.encode(),
         Checksum::Trailer,
     )
@@ -57,7 +55,7 @@ fn checkpoint_below(shared: &Shared, state: &State, offset: u64) -> Option<Timer
     let time = now.min(first.saturating_sub(JAVA_SLOT_MILLIS));
     state.timers.is_current().then(|| TimerCheckpoint {
         read_time: time - time.rem_euclid(JAVA_SLOT_MILLIS),
-        queue_offset: state.reader.position(shared, offset),
+        queue_offset: state.reader.position(&shared.store, offset),
         version: version(now),
     })
 }
@@ -75,10 +73,9 @@ pub(super) fn leave_checkpoint(shared: &Shared, state: &State) {
     if !shared.role.is_member()
         && log::bounds(&shared.store, 0).next > 0
         && let Some(checkpoint) = checkpoint_below(shared, state, oldest)
-        && let Err(error) = shared
-            .store
-            .flush()
-            .and_then(|()| write_checkpoint(shared, &checkpoint).map_err(std::io::Error::other))
+        && let Err(error) = shared.store.flush().and_then(|()| {
+            write_checkpoint(&shared.settings, &checkpoint).map_err(std::io::Error::other)
+        })
     {
         tracing::warn!(%error, "a Java broker that opens this store will repeat timer messages");
     }
@@ -146,7 +143,7 @@ impl ReplicatedTable for Timers {
 
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
         if let Some(checkpoint) = TimerCheckpoint::decode(whole).filter(|it| it.queue_offset > 0) {
-            write_checkpoint(&self.shared, &checkpoint)?;
+            write_checkpoint(&self.shared.settings, &checkpoint)?;
             *self.java_checkpoint.lock() = Some(checkpoint);
             self.scheduler.wake();
         }

@@ -37,24 +37,23 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(shared: &Shared) -> Self {
+    pub(super) fn new(store: &MessageStore) -> Self {
         Self {
             hint: 0,
-            counted: shared.store.max_offset().get(),
+            counted: store.max_offset().get(),
             totals: BTreeMap::new(),
         }
     }
 
     /// The queue offset of the first timer record at the log offset `from` or above. Where the queue
     /// cannot be read, the result is too low rather than too high.
-    pub(super) fn position(&self, shared: &Shared, from: u64) -> i64 {
-        let is_before =
-            |index| offset_of(&shared.store, 0, index).is_some_and(|offset| offset < from);
+    pub(super) fn position(&self, store: &MessageStore, from: u64) -> i64 {
+        let is_before = |index| offset_of(store, 0, index).is_some_and(|offset| offset < from);
         let QueueBounds {
             min: mut low,
             next: mut high,
             ..
-        } = bounds(&shared.store, 0);
+        } = bounds(store, 0);
         let mut guesses = [self.hint - 1, self.hint].into_iter();
         while low < high {
             let guess = guesses.find(|guess| (low..high).contains(guess));
@@ -68,9 +67,9 @@ impl Reader {
         low
     }
 
-    fn timer_of(&mut self, shared: &Shared, record: &Record<'_>) -> Option<Timer> {
+    fn timer_of(&mut self, store: &MessageStore, record: &Record<'_>) -> Option<Timer> {
         let parsed = TimerRecord::parse(record.properties)?;
-        if copy::is_for_deleted_topic(&shared.store, record, parsed.topic) {
+        if copy::is_for_deleted_topic(store, record, parsed.topic) {
             return None;
         }
         let known = self.totals.get_key_value(parsed.topic);
@@ -102,11 +101,10 @@ fn offset_of(store: &MessageStore, queue_id: u32, index: i64) -> Option<u64> {
 }
 
 /// Where the timer records from a queue offset on start in the log, confirmed or not.
-pub(super) fn first_record_from(shared: &Shared, index: i64) -> Option<CommitLogOffset> {
-    let bounds = bounds(&shared.store, 0);
+pub(super) fn first_record_from(store: &MessageStore, index: i64) -> Option<CommitLogOffset> {
+    let bounds = bounds(store, 0);
     let index = index.max(bounds.min);
-    (index < bounds.next)
-        .then(|| CommitLogOffset::new(offset_of(&shared.store, 0, index).unwrap_or(0)))
+    (index < bounds.next).then(|| CommitLogOffset::new(offset_of(store, 0, index).unwrap_or(0)))
 }
 
 /// What every rolled copy keeps of a message, for copies that do not state which record they replace.
@@ -171,7 +169,11 @@ impl Log for TimerLog<'_> {
     }
 
     fn read(&mut self, from: u64) -> Result<Chunk, Unavailable> {
-        let mut cursor = QueueCursor::new(TIMER_TOPIC, 0, self.reader.position(self.shared, from));
+        let mut cursor = QueueCursor::new(
+            TIMER_TOPIC,
+            0,
+            self.reader.position(&self.shared.store, from),
+        );
         let (mut records, mut bytes) = (Vec::new(), 0);
         let stop = cursor.read(self.shared, |_, record| {
             if records.len() >= CHUNK_RECORDS || bytes >= CHUNK_BYTES {
@@ -182,7 +184,7 @@ impl Log for TimerLog<'_> {
                 bytes += record.body.len();
                 records.push(rmq_timer::Record {
                     anchor,
-                    timer: self.reader.timer_of(self.shared, record),
+                    timer: self.reader.timer_of(&self.shared.store, record),
                 });
             }
             ControlFlow::Continue(())

@@ -81,11 +81,11 @@ impl Timers {
         // Until the index says what is pending.
         shared
             .store
-            .pin_log_from(log::first_record_from(&shared, 0));
+            .pin_log_from(log::first_record_from(&shared.store, 0));
         let folder = Path::new(&shared.settings.get().store_path_root_dir).join("timerindex");
         let mut state = State {
             timers: rmq_timer::Timers::open(IndexFiles::new(folder), Limits::default()),
-            reader: Reader::new(&shared),
+            reader: Reader::new(&shared.store),
             clock: TimerClock::default(),
             deletions: None,
         };
@@ -97,7 +97,7 @@ impl Timers {
             delivering: Mutex::new(true),
             delivery_time: RwLock::new(i64::MIN),
             delivered_through: AtomicI64::new(i64::MIN),
-            java_checkpoint: Mutex::new(java::read_checkpoint(&shared)),
+            java_checkpoint: Mutex::new(java::read_checkpoint(&shared.settings)),
             pop_records_imported: AtomicBool::new(false),
             shared,
         }
@@ -146,11 +146,11 @@ impl Timers {
             java_checkpoint: *self.java_checkpoint.lock(),
         };
         let followed = timers.follow(&mut log);
-        let position = log.reader.position(shared, timers.indexed());
+        let position = log.reader.position(&shared.store, timers.indexed());
         let needed = timers.needs_log_from().map(CommitLogOffset::new);
         shared
             .store
-            .pin_log_from(needed.or_else(|| log::first_record_from(shared, position)));
+            .pin_log_from(needed.or_else(|| log::first_record_from(&shared.store, position)));
         self.delivered_through
             .store(timers.delivered_through(), Ordering::Release);
         followed?;

@@ -13,13 +13,14 @@ use rmq_protocol::{
     },
     timer::PENDING_TIMERS_PREFIX,
 };
+use rmq_store::MessageStore;
 use rmq_timer::TimerError;
 use rmq_types::{CommitLogOffset, system::TIMER_TOPIC};
 
 use super::{State, Timers, log, record::TimerRecord, request::recall_handle};
 use crate::{
     metrics::{Page, counter, gauge},
-    shared::{Answer, Call, Failure, Shared, Tally, success},
+    shared::{Answer, Call, Failure, Shared, Tables, Tally, success},
 };
 
 /// Overdue messages, and then Java's bounds.
@@ -31,8 +32,8 @@ const TEXT_CHARS_MAX: usize = 256;
 
 impl State {
     /// The messages of a deleted topic are left out: they are dropped when they are due.
-    fn by_topic(&self, shared: &Shared) -> BTreeMap<String, u64> {
-        let topics = shared.tables.topics();
+    fn by_topic(&self, tables: &Tables) -> BTreeMap<String, u64> {
+        let topics = tables.topics();
         let existing = self.timers.topics().filter(|it| topics.contains(&it.topic));
         existing.map(|it| (it.topic.clone(), it.pending)).collect()
     }
@@ -51,12 +52,12 @@ impl State {
         Ok(buckets)
     }
 
-    fn position(&self, shared: &Shared) -> i64 {
-        self.reader.position(shared, self.timers.indexed())
+    fn position(&self, store: &MessageStore) -> i64 {
+        self.reader.position(store, self.timers.indexed())
     }
 
-    fn unindexed(&self, shared: &Shared) -> u64 {
-        (log::bounds(&shared.store, 0).next - self.position(shared))
+    fn unindexed(&self, store: &MessageStore) -> u64 {
+        (log::bounds(store, 0).next - self.position(store))
             .max(0)
             .unsigned_abs()
     }
@@ -77,10 +78,10 @@ impl Timers {
         // The timer thread reports failures.
         let _ = self.step(&mut state);
         self.scheduler.wake();
-        if state.position(&self.shared) < acknowledged {
+        if state.position(&self.shared.store) < acknowledged {
             tally.unknown(HoldingKind::Timer, "some are not indexed yet");
         }
-        for (topic, count) in state.by_topic(&self.shared) {
+        for (topic, count) in state.by_topic(&self.shared.tables) {
             tally.add(HoldingKind::Timer, &topic, None, count as i64);
         }
     }
@@ -102,8 +103,8 @@ pub(crate) fn list(timers: &Timers, call: &Call<'_>) -> Answer {
     timers.scheduler.wake();
     let mut pending = PendingTimers {
         now: shared.now().millis(),
-        topics: state.by_topic(shared),
-        unindexed: state.unindexed(shared),
+        topics: state.by_topic(&shared.tables),
+        unindexed: state.unindexed(&shared.store),
         ..PendingTimers::default()
     };
     match topic {
@@ -163,7 +164,10 @@ pub(crate) fn runtime(timers: &Timers) -> Vec<(String, u64)> {
     let Some(state) = timers.state.try_lock_for(LOCK_WAIT) else {
         return vec![unknown(bounds.next.abs_diff(bounds.min))];
     };
-    let (topics, unindexed) = (state.by_topic(shared), state.unindexed(shared));
+    let (topics, unindexed) = (
+        state.by_topic(&shared.tables),
+        state.unindexed(&shared.store),
+    );
     let overdue_seconds = state.overdue_millis(shared.now().millis()).unsigned_abs() / 1000;
     let mut rows = vec![
         ("timerCongestNum".to_owned(), topics.values().sum()),
@@ -183,13 +187,14 @@ pub(super) fn metrics(timers: &Timers, page: &mut Page) {
     };
     let (shared, now) = (&*timers.shared, timers.shared.now());
     let buckets = state.buckets(now.millis()).unwrap_or_default();
-    let oldest_unindexed = shared
-        .store
-        .store_time_of(TIMER_TOPIC, 0, state.position(shared));
+    let oldest_unindexed =
+        shared
+            .store
+            .store_time_of(TIMER_TOPIC, 0, state.position(&shared.store));
     page.gauge(
         "rocketmq_timer_enqueue_lag",
         "Timer records that are not indexed yet.",
-        state.unindexed(shared),
+        state.unindexed(&shared.store),
     );
     page.series(
         gauge(
@@ -215,7 +220,7 @@ pub(super) fn metrics(timers: &Timers, page: &mut Page) {
         state.overdue_millis(now.millis()),
     );
     let about = gauge("rocketmq_timing_messages", "Pending timer messages.");
-    page.by(about, "topic", state.by_topic(shared));
+    page.by(about, "topic", state.by_topic(&shared.tables));
     let help =
         "Timer messages that are due within this many seconds, and after the previous bound.";
     page.family(gauge("rocketmq_timer_message_snapshot", help), |family| {

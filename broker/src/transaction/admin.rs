@@ -120,7 +120,7 @@ fn describe(
             let left = open.due_at - transactions.clock.now();
             transactions.shared.now().plus_millis(left).millis()
         }),
-        offset_id: half.offset_id(&transactions.shared),
+        offset_id: half.offset_id(&transactions.shared.identity),
         producer_group: short(half.group),
         producers: check::producers(&transactions.shared, half.topic, half.group).len() as u64,
         stored_at: half.record.stored_at,

@@ -123,7 +123,7 @@ pub(super) fn producers(shared: &Shared, topic: &str, group: &str) -> Vec<Channe
         .map(|member| member.channel)
         .filter(|channel| {
             let own = shared.sessions.namespace_of(channel);
-            own.is_none_or(|own| namespace::is_topic_of(shared, &own, topic, group))
+            own.is_none_or(|own| namespace::is_topic_of(&shared.tables, &own, topic, group))
         })
         .filter(|channel| shared.access.may_be_asked(channel, topic))
         .collect()
@@ -216,6 +216,6 @@ fn request(
         .with_ext("commitLogOffset", record.physical_offset.to_string())
         .with_ext("msgId", half.id)
         .with_ext("transactionId", half.id)
-        .with_ext("offsetMsgId", half.offset_id(shared))
+        .with_ext("offsetMsgId", half.offset_id(&shared.identity))
         .with_body(body))
 }

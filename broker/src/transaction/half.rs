@@ -14,6 +14,7 @@ use rmq_store::Append;
 use rmq_transaction::Half;
 use rmq_types::{GroupName, limits::PROPERTIES_BYTES_MAX};
 
+use crate::config::Identity;
 use crate::shared::{Failure, Shared, copy};
 
 /// Room for the count of checks that later copies carry.
@@ -189,10 +190,10 @@ impl<'a> HalfRecord<'a> {
         }
     }
 
-    pub(super) fn offset_id(&self, shared: &Shared) -> String {
+    pub(super) fn offset_id(&self, identity: &Identity) -> String {
         let mut text = String::new();
         OffsetId {
-            host: shared.identity.address,
+            host: identity.address,
             offset: self.record.physical_offset,
         }
         .write(&mut text);

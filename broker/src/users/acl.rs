@@ -7,7 +7,7 @@ use rmq_protocol::{
 };
 
 use super::{Users, invalid, no_user};
-use crate::shared::{Answer, Call, Failure, Shared, success};
+use crate::shared::{Answer, Call, Failure, access::Access, success};
 
 fn username_of(subject: &str) -> Result<&str, Failure> {
     match subject.split_once(':') {
@@ -82,22 +82,22 @@ pub(crate) fn delete(users: &Users, call: &Call<'_>) -> Answer {
 }
 
 /// Code 3009. As in Java, a user without policies is a success without a body.
-pub(crate) fn get(shared: &Shared, call: &Call<'_>) -> Answer {
+pub(crate) fn get(access: &Access, call: &Call<'_>) -> Answer {
     let header: AclHeader<'_> = call.decode()?;
     let name = username_of(&header.subject)?;
-    let directory = shared.access.directory();
+    let directory = access.directory();
     let info = info_of(directory.get(name).ok_or_else(|| no_user(name))?, "");
     Ok(success().with_body(info.as_ref().map(AclInfo::to_json).unwrap_or_default()))
 }
 
 /// Code 3010.
-pub(crate) fn list(shared: &Shared, call: &Call<'_>) -> Answer {
+pub(crate) fn list(access: &Access, call: &Call<'_>) -> Answer {
     let header: ListAcls<'_> = call.decode()?;
     let (subject, resource) = (
         header.subject_filter.unwrap_or_default(),
         header.resource_filter.unwrap_or_default(),
     );
-    let directory = shared.access.directory();
+    let directory = access.directory();
     let all = directory
         .users()
         .filter_map(|user| info_of(user, &resource));

@@ -19,7 +19,7 @@ use rmq_types::{
 use crate::{
     admin::is_system_topic,
     features::Features,
-    shared::{Queues, Shared, Tally, retention::log_millis},
+    shared::{Queues, Shared, Tables, Tally, retention::log_millis},
 };
 
 /// The topics through which a message moves.
@@ -95,11 +95,8 @@ pub(in crate::admin) fn hidden(features: &Features) -> Vec<(String, u64)> {
 }
 
 /// The groups that a retry topic may belong to, each with the topic that it pops, or else the retry topic itself.
-fn retrying(shared: &Shared, stored: &str, tally: &Tally<'_>) -> Vec<(String, String)> {
-    let (tables, both) = (
-        &shared.tables,
-        stored.strip_prefix(RETRY_PREFIX).unwrap_or(stored),
-    );
+fn retrying(tables: &Tables, stored: &str, tally: &Tally<'_>) -> Vec<(String, String)> {
+    let both = stored.strip_prefix(RETRY_PREFIX).unwrap_or(stored);
     let popped = both.match_indices(['_', '+']).filter_map(|(at, _)| {
         let topic = unescaped(&both[at + 1..]);
         tables.topic(&topic).ok()?;
@@ -127,7 +124,7 @@ impl<'a> Counted<'a> {
         let name = config.topic_name.as_str();
         let mut readers = Vec::new();
         if Stage::of(name) == Stage::Retried {
-            for (group, popped) in retrying(shared, name, tally) {
+            for (group, popped) in retrying(&shared.tables, name, tally) {
                 if tally.covers(&popped) && tally.is_of_whole_topics() {
                     readers.push((group, popped));
                 } else if tally.covers(name) {
@@ -187,7 +184,7 @@ impl<'a> Counted<'a> {
             }
             match (stage, self.readers.is_empty()) {
                 (Stage::Dead, true) => {
-                    add_dead_letters(shared, (name, id), start..volume.next, tally);
+                    add_dead_letters(&shared.tables, (name, id), start..volume.next, tally);
                 }
                 // A parent's messages count in its lite topics.
                 (Stage::Sent, true) if !is_parent(&self.config.attributes) => {
@@ -227,13 +224,13 @@ fn left(features: &Features, (topic, group, id): (&str, &str, u32), start: i64) 
 }
 
 fn add_dead_letters(
-    shared: &Shared,
+    tables: &Tables,
     (topic, id): (&str, u32),
     stored: Range<i64>,
     tally: &mut Tally<'_>,
 ) {
     let group = topic.strip_prefix(DLQ_PREFIX).unwrap_or(topic);
-    let ranges = shared.tables.history().resent(group).into_iter();
+    let ranges = tables.history().resent(group).into_iter();
     let resent: i64 = (ranges.filter(|it| it.queue == id))
         .map(|it| (it.end.min(stored.end) - it.start.max(stored.start)).max(0))
         .sum();

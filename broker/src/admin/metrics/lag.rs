@@ -38,7 +38,10 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
     let mut lags = Vec::new();
     let mut seen: BTreeSet<(Box<str>, Box<str>)> = BTreeSet::new();
     for config in features.shared.tables.groups().snapshot().1 {
-        let (group, sums) = (&*config.group_name, lite::sums(&features.shared, &config));
+        let (group, sums) = (
+            &*config.group_name,
+            lite::sums(&features.shared.tables, &config),
+        );
         for topic in sums.filter(|it| features.shared.tables.topic(it).is_ok()) {
             let lag = summed_lag(features, topic, group);
             lags.extend(lag.map(|lag| of_lite_topics(topic, group, lag)));

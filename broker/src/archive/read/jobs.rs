@@ -30,6 +30,7 @@ use crate::{
     archive::Archive,
     shared::{
         Shared,
+        elsewhere::volume_reaches_back_to,
         elsewhere::{ArchivedMessage, Chunk, Pending},
     },
 };
@@ -250,7 +251,7 @@ impl<'a> Jobs<'a> {
 
     async fn offset_at(&self, target: &Target, time: i64) -> Option<i64> {
         // So a topic that keeps less than the volume does not depend on the bucket.
-        if self.shared.volume_reaches_back_to(time) {
+        if volume_reaches_back_to(&self.shared.store, time) {
             return Some(target.end);
         }
         let queue = (target.topic.as_str(), target.key.id);

@@ -65,7 +65,9 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
         let text = format!("attemptId is longer than {ATTEMPT_ID_BYTES_MAX} bytes");
         return Err(Failure::parameter(text));
     }
-    let reading = shared.reading(call, &header.topic, &header.consumer_group)?;
+    let reading = shared
+        .access
+        .reading(call, &header.topic, &header.consumer_group)?;
     let max = reading.shorten(header.max_msg_nums) as usize;
     let wish = Wish {
         charge: charge(pops, call, &topic, &group, header.queue_id)?,

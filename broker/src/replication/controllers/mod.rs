@@ -298,7 +298,7 @@ impl Loop {
                     self.shared.process.tempo.stir();
                 }
                 let released = self.replication.released(&heard);
-                self.replication.heard(&self.shared, heard);
+                self.replication.heard(&self.shared.store, heard);
                 self.replication.release(&self.shared);
                 if let Some(epoch) = released {
                     self.give_way(epoch);

@@ -22,7 +22,7 @@ use std::{
 };
 
 use rmq_protocol::{remoting::response_code, retention::Retention};
-use rmq_store::{QueueBounds, RecordSlice};
+use rmq_store::{MessageStore, QueueBounds, RecordSlice};
 
 use super::{Failure, Shared};
 
@@ -195,13 +195,6 @@ impl Shared {
         }
     }
 
-    /// Whether everything that has left the volume was stored before `time`. May wait for the disk.
-    pub(crate) fn volume_reaches_back_to(&self, time: i64) -> bool {
-        self.store
-            .earliest_time()
-            .is_some_and(|it| it.millis() < time)
-    }
-
     /// `None` unless the archive may hold retained messages before `end`, the queue's first offset on the volume.
     fn archived<'a>(
         &self,
@@ -209,7 +202,7 @@ impl Shared {
         end: i64,
     ) -> Option<(&dyn Tier, ArchivedQueue<'a>)> {
         let tier = self.reads.elsewhere.tier.get()?;
-        if self.retained_start(topic, id) >= end {
+        if self.reads.starts.retained_start(topic, id) >= end {
             return None;
         }
         let queue = ArchivedQueue {
@@ -222,15 +215,20 @@ impl Shared {
         };
         Some((&**tier, queue))
     }
+}
 
-    /// Repeats a look at the volume during which a log file was deleted, because the store passes over its messages.
-    fn without_deletion<T>(&self, look: impl Fn() -> T) -> T {
-        loop {
-            let log_start = self.store.min_offset();
-            let seen = look();
-            if self.store.min_offset() == log_start {
-                return seen;
-            }
+/// Repeats a look at the volume during which a log file was deleted, because the store passes over its messages.
+fn without_deletion<T>(store: &MessageStore, look: impl Fn() -> T) -> T {
+    loop {
+        let log_start = store.min_offset();
+        let seen = look();
+        if store.min_offset() == log_start {
+            return seen;
         }
     }
+}
+
+/// Whether everything that has left the volume was stored before `time`. May wait for the disk.
+pub(crate) fn volume_reaches_back_to(store: &MessageStore, time: i64) -> bool {
+    store.earliest_time().is_some_and(|it| it.millis() < time)
 }

@@ -10,6 +10,7 @@ use rmq_types::{CommitLogOffset, Timestamp};
 use super::{
     Pending,
     read::{Located, locate},
+    volume_reaches_back_to, without_deletion,
 };
 use crate::shared::Shared;
 
@@ -64,7 +65,7 @@ impl Queues<'_> {
                 })
             }
         };
-        let min = start.max(self.shared.retained_start(topic, id));
+        let min = start.max(self.shared.reads.starts.retained_start(topic, id));
         QueueBounds {
             min: min.min(volume.max),
             ..volume
@@ -124,7 +125,7 @@ impl Queues<'_> {
         // The last message up to a time is the one before the first that is later.
         let before = i64::from(boundary == Boundary::Upper);
         let time = time.millis().saturating_add(before);
-        let (volume, local) = shared.without_deletion(|| {
+        let (volume, local) = without_deletion(&shared.store, || {
             let (volume, time) = (
                 shared.volume_bounds(topic, id),
                 Timestamp::from_millis(time),
@@ -136,7 +137,9 @@ impl Queues<'_> {
         });
         let first = match shared.archived((topic, id), volume.min) {
             Some((_, queue)) if local == volume.min && time <= queue.cutoff() => 0,
-            Some((tier, queue)) if local == volume.min && !shared.volume_reaches_back_to(time) => {
+            Some((tier, queue))
+                if local == volume.min && !volume_reaches_back_to(&shared.store, time) =>
+            {
                 self.known(tier.offset_at(&queue, time)).unwrap_or(local)
             }
             _ => local,
@@ -154,7 +157,7 @@ impl Queues<'_> {
         let shared = self.shared;
         let end = shared.volume_bounds(topic, id).min;
         let (tier, queue) = shared.archived((topic, id), end)?;
-        let is_archived = (shared.retained_start(topic, id)..end).contains(&offset);
+        let is_archived = (shared.reads.starts.retained_start(topic, id)..end).contains(&offset);
         self.known(is_archived.then(|| locate(tier, &queue, offset, false))?)
     }
 

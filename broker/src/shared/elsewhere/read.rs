@@ -8,7 +8,7 @@ use std::sync::{Arc, atomic::Ordering};
 use rmq_store::{Patience, QueueBounds, ReadOutcome, ReadRequest, ReadStatus};
 use rmq_types::light;
 
-use super::{ArchivedQueue, Chunk, Pending, Tier};
+use super::{ArchivedQueue, Chunk, Elsewhere, Pending, Tier, without_deletion};
 use crate::shared::{Filter, Shared};
 
 /// A read ends once its filter has rejected this many bytes, so that it does not hold its thread.
@@ -44,6 +44,20 @@ pub(super) fn locate(
     tier.chunk(queue, offset, reads_ahead).map(Located::In)
 }
 
+impl Elsewhere {
+    fn note_gap(&self, request: &ReadRequest<'_>, next: i64) {
+        tracing::error!(
+            topic = ?request.topic,
+            queue = request.queue_id,
+            offset = request.offset,
+            next,
+            "a consumer is skipping messages that the archive lacks"
+        );
+        let count = next.abs_diff(request.offset);
+        self.skipped.fetch_add(count, Ordering::Relaxed);
+    }
+}
+
 impl Shared {
     /// Reads the retained messages that a subscription selects. `patience` is for the disk: what must be fetched
     /// from the archive is [`ReadStatus::Elsewhere`].
@@ -55,14 +69,16 @@ impl Shared {
         patience: Patience,
     ) -> ReadOutcome {
         let (topic, id) = (request.topic, request.queue_id);
-        if self.retained_start(topic, id) == 0 && !self.reads_archive(topic) {
+        if self.reads.starts.retained_start(topic, id) == 0 && !self.reads_archive(topic) {
             let mut outcome = self.read_volume(request, filter, patience);
             if light::is_light(topic) {
                 self.hide_unretained(&mut outcome);
             }
             return outcome;
         }
-        self.without_deletion(|| self.read_retained(request, filter, patience))
+        without_deletion(&self.store, || {
+            self.read_retained(request, filter, patience)
+        })
     }
 
     fn read_retained(
@@ -75,7 +91,7 @@ impl Shared {
         let volume = self.volume_bounds(topic, id);
         let bounds = self.queues().retained((topic, id), volume, false);
         let empty = |status, next| ReadOutcome::empty(status, next, bounds.min, bounds.max);
-        if (self.retained_start(topic, id)..volume.min).contains(&offset)
+        if (self.reads.starts.retained_start(topic, id)..volume.min).contains(&offset)
             && let Some((tier, queue)) = self.archived((topic, id), volume.min)
         {
             return match locate(tier, &queue, offset, request.max_messages > 1) {
@@ -112,7 +128,7 @@ impl Shared {
         let mut outcome =
             ReadOutcome::empty(ReadStatus::NoMatchedMessage, first, bounds.min, bounds.max);
         if first > request.offset {
-            self.note_gap(request, first);
+            self.reads.elsewhere.note_gap(request, first);
             outcome.status = ReadStatus::MessageWasRemoving;
             return outcome;
         }
@@ -141,20 +157,5 @@ impl Shared {
             .served
             .fetch_add(count, Ordering::Relaxed);
         outcome
-    }
-
-    fn note_gap(&self, request: &ReadRequest<'_>, next: i64) {
-        tracing::error!(
-            topic = ?request.topic,
-            queue = request.queue_id,
-            offset = request.offset,
-            next,
-            "a consumer is skipping messages that the archive lacks"
-        );
-        let count = next.abs_diff(request.offset);
-        self.reads
-            .elsewhere
-            .skipped
-            .fetch_add(count, Ordering::Relaxed);
     }
 }

@@ -13,8 +13,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use parking_lot::{Mutex, RwLock};
 use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
 
-use super::{Call, Failure, Shared};
-use crate::metrics::{Stat, reader_key};
+use super::{Call, Failure, Shared, access::Access};
+use crate::metrics::{Stat, Stats, reader_key};
 
 pub(crate) use account::{Account, Charge};
 pub(crate) use book::{Book, Owners, Visit, key};
@@ -70,18 +70,31 @@ impl Ledger {
     }
 }
 
-impl Shared {
+impl Access {
     /// The account that pays for what an admitted request leaves of a kind.
     pub(crate) fn payer(&self, call: &Call<'_>, kind: Kept) -> Arc<Account> {
-        let (code, access) = (call.header.code, &self.access);
+        let code = call.header.code;
         let is_listed = || kind == Kept::Request || rmq_requests::keeps(code).contains(&kind);
         debug_assert!(is_listed(), "the row of request {code} lacks {kind:?}");
-        match access.user_name(call).filter(|it| self.takes_default(it)) {
-            Some(user) => access.ledger.account(user),
-            None => Arc::clone(&access.ledger.common),
+        match self.user_name(call).filter(|it| self.takes_default(it)) {
+            Some(user) => self.ledger.account(user),
+            None => Arc::clone(&self.ledger.common),
         }
     }
+}
 
+impl Stats {
+    /// Visits what [`Shared::counted_group`] may have entered.
+    pub(crate) fn count_statistics(&self, visit: Visit<'_>) {
+        for stat in [Stat::GroupGetNums, Stat::SendBackNums] {
+            for (name, _) in self.list(stat) {
+                visit(&["statistics", &name], 0);
+            }
+        }
+    }
+}
+
+impl Shared {
     /// Charges the sender for one thing until the result is dropped.
     pub(crate) fn hold(
         &self,
@@ -95,7 +108,7 @@ impl Shared {
             Kept::Request => 150,
             _ => 100,
         };
-        let payer = self.payer(call, kind);
+        let payer = self.access.payer(call, kind);
         payer.check(&self.settings.get(), kind, (1, bytes), percent)?;
         Ok(payer.take(kind, 1, bytes))
     }
@@ -127,7 +140,7 @@ impl Shared {
         kind: Kept,
         things: impl IntoIterator<Item = (u64, usize)>,
     ) -> Result<(), Failure> {
-        self.enter(&self.payer(call, kind), kind, things, (0, 100))
+        self.enter(&self.access.payer(call, kind), kind, things, (0, 100))
     }
 
     /// Charges for a topic that is new or grows, and for its readers' offsets in the new queues.
@@ -163,15 +176,6 @@ impl Shared {
             return group;
         }
         rmq_types::system::LMQ_PREFIX
-    }
-
-    /// Visits what [`Self::counted_group`] may have entered.
-    pub(crate) fn count_statistics(&self, visit: Visit<'_>) {
-        for stat in [Stat::GroupGetNums, Stat::SendBackNums] {
-            for (name, _) in self.stats.list(stat) {
-                visit(&["statistics", &name], 0);
-            }
-        }
     }
 
     /// Fails if a group has no progress in a queue yet, and cannot get any.

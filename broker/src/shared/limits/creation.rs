@@ -11,7 +11,16 @@ use std::{
 use rmq_protocol::body::{QuotaKind, QuotaLimit, SubscriptionGroupConfig};
 use rmq_types::system;
 
-use crate::shared::{Call, Failure, Shared};
+use crate::shared::{Call, Failure, Shared, Tables};
+
+impl Tables {
+    fn exists(&self, kind: QuotaKind, name: &str) -> bool {
+        match kind {
+            QuotaKind::Topic => self.topics().contains(name),
+            _ => self.groups().contains(name),
+        }
+    }
+}
 
 impl Shared {
     /// Runs `put`, which creates or changes these topics or groups, unless the new ones exceed the caller's quota.
@@ -26,12 +35,15 @@ impl Shared {
             QuotaKind::Topic => QuotaLimit::Topics,
             _ => QuotaLimit::ConsumerGroups,
         };
-        let user = self.limited_user(call).and_then(|it| self.user_meter(it));
+        let user = self
+            .access
+            .limited_user(call)
+            .and_then(|it| self.access.user_meter(it));
         let Some((most, user)) = user.and_then(|user| Some((user.allowed(limit)?, user))) else {
             return put();
         };
         let _one_at_a_time = self.access.limits.creating.lock();
-        let is_new = |name: &&String| !self.exists(kind, name);
+        let is_new = |name: &&String| !self.tables.exists(kind, name);
         let new: BTreeSet<&String> = names.iter().filter(is_new).collect();
         let created = self.created(kind).get(&*user.name).copied().unwrap_or(0);
         if !new.is_empty() && created + new.len() as u64 > most {
@@ -48,7 +60,7 @@ impl Shared {
         record(Some(&*user.name), &|_| true)?;
         put().inspect_err(|_| {
             // A record of a name that does not exist counts for nothing.
-            let _ = record(None, &|name| !self.exists(kind, name));
+            let _ = record(None, &|name| !self.tables.exists(kind, name));
         })
     }
 
@@ -71,13 +83,6 @@ impl Shared {
     /// How many existing topics or groups each user has created.
     pub(crate) fn created(&self, kind: QuotaKind) -> BTreeMap<String, u64> {
         let table = &self.access.limits.table;
-        table.count_created(kind, |name| self.exists(kind, name))
-    }
-
-    fn exists(&self, kind: QuotaKind, name: &str) -> bool {
-        match kind {
-            QuotaKind::Topic => self.tables.topics().contains(name),
-            _ => self.tables.groups().contains(name),
-        }
+        table.count_created(kind, |name| self.tables.exists(kind, name))
     }
 }

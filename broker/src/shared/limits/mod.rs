@@ -39,6 +39,7 @@ use crate::{
     config::Settings,
     files::LoadError,
     metadata::{ConfigTable, StoredQuota},
+    shared::access::Access,
 };
 
 pub(crate) use account::{Amount, Share};
@@ -70,7 +71,7 @@ impl Index {
 /// The table of quotas, and a meter for everything that one applies to.
 #[derive(Debug)]
 pub(crate) struct Limits {
-    /// Call [`Shared::refresh_quotas`] after changing it.
+    /// Call [`Access::refresh_quotas`] after changing it.
     pub(crate) table: ConfigTable<StoredQuota>,
     index: RwLock<Index>,
     has_any: AtomicBool,
@@ -85,7 +86,7 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// Reads the table in `folder`. It takes effect with [`Shared::refresh_all_quotas`].
+    /// Reads the table in `folder`. It takes effect with [`Access::refresh_all_quotas`].
     pub(crate) fn open(folder: &Path) -> Result<Self, LoadError> {
         Ok(Self {
             table: ConfigTable::open(folder)?,
@@ -121,17 +122,17 @@ impl Limits {
     }
 }
 
-impl Shared {
+impl Access {
     /// The user of an admitted request, if any user has a quota.
     #[inline]
     pub(crate) fn limited_user<'a>(&self, call: &Call<'a>) -> Option<&'a str> {
-        let has_users = self.access.limits.has_users.load(Ordering::Relaxed);
-        has_users.then(|| self.access.user_name(call)).flatten()
+        let has_users = self.limits.has_users.load(Ordering::Relaxed);
+        has_users.then(|| self.user_name(call)).flatten()
     }
 
     pub(crate) fn meters(&self, user: Option<&str>, topic: &str, group: Option<&str>) -> Meters {
         let user = user.and_then(|name| self.user_meter(name));
-        let index = self.access.limits.index.read();
+        let index = self.limits.index.read();
         let group = group.and_then(|name| index.groups.get(name));
         Meters([user, index.topics.get(topic).cloned(), group.cloned()])
     }
@@ -140,15 +141,15 @@ impl Shared {
         match kind {
             QuotaKind::DefaultUser => None,
             QuotaKind::User => self.user_meter(name),
-            QuotaKind::Topic => self.access.limits.index.read().topics.get(name).cloned(),
-            QuotaKind::ConsumerGroup => self.access.limits.index.read().groups.get(name).cloned(),
+            QuotaKind::Topic => self.limits.index.read().topics.get(name).cloned(),
+            QuotaKind::ConsumerGroup => self.limits.index.read().groups.get(name).cloned(),
         }
     }
 
     /// A user under the default gets its meter when it first needs one.
     fn user_meter(&self, name: &str) -> Option<Arc<Meter>> {
         {
-            let index = self.access.limits.index.read();
+            let index = self.limits.index.read();
             if index.default.is_empty() || index.users.contains_key(name) {
                 return index.users.get(name).cloned();
             }
@@ -156,21 +157,21 @@ impl Shared {
         if !self.takes_default(name) {
             return None;
         }
-        let mut index = self.access.limits.index.write();
+        let mut index = self.limits.index.write();
         self.refresh_meter(&mut index, QuotaKind::User, name);
         index.users.get(name).cloned()
     }
 
     /// Super users are left out, so that a default does not stop the administration of the cluster.
     pub(super) fn takes_default(&self, user: &str) -> bool {
-        let directory = self.access.directory();
+        let directory = self.directory();
         directory.get(user).is_some_and(|user| !user.is_super())
     }
 
     fn refresh_meter(&self, index: &mut Index, kind: QuotaKind, name: &str) {
-        let own = self.access.limits.table.record(kind, name).quota;
+        let own = self.limits.table.record(kind, name).quota;
         // A user's own quota may be set before the user is created.
-        let is_early = || !own.is_empty() && self.access.directory().get(name).is_none();
+        let is_early = || !own.is_empty() && self.directory().get(name).is_none();
         let default = Some(index.default)
             .filter(|_| kind == QuotaKind::User && (self.takes_default(name) || is_early()))
             .unwrap_or_default();
@@ -193,10 +194,7 @@ impl Shared {
 
     /// Puts the whole table into effect.
     pub(crate) fn refresh_all_quotas(&self) {
-        let (records, meters) = (
-            self.access.limits.table.snapshot().1,
-            self.access.limits.all_meters(),
-        );
+        let (records, meters) = (self.limits.table.snapshot().1, self.limits.all_meters());
         let stored = records.iter().filter_map(|record| record.subject());
         let known = meters.iter().map(|meter| (meter.kind, &*meter.name));
         self.refresh_meters(stored.chain(known).chain([(QuotaKind::DefaultUser, "")]));
@@ -204,28 +202,21 @@ impl Shared {
 
     /// Follows the users that were created, deleted or made Super users, and forgets closed connections.
     pub(crate) fn refresh_user_quotas(&self) {
-        if self.access.limits.has_users.load(Ordering::Relaxed) {
+        if self.limits.has_users.load(Ordering::Relaxed) {
             for user in self.user_meters() {
-                self.refresh_meter(&mut self.access.limits.index.write(), user.kind, &user.name);
+                self.refresh_meter(&mut self.limits.index.write(), user.kind, &user.name);
                 user.open_connections(Instant::now());
             }
         }
     }
 
     fn user_meters(&self) -> Vec<Arc<Meter>> {
-        self.access
-            .limits
-            .index
-            .read()
-            .users
-            .values()
-            .cloned()
-            .collect()
+        self.limits.index.read().users.values().cloned().collect()
     }
 
     /// Locks the index for one meter at a time, because every send reads it.
     fn refresh_meters<'n>(&self, subjects: impl Iterator<Item = (QuotaKind, &'n str)>) {
-        let limits = &self.access.limits;
+        let limits = &self.limits;
         for (kind, name) in subjects {
             let mut index = limits.index.write();
             if kind == QuotaKind::DefaultUser {
@@ -246,7 +237,9 @@ impl Shared {
         drop(index);
         limits.events.send_modify(|_| {});
     }
+}
 
+impl Shared {
     /// On a master: applies `edit` to the record of each kind and name, as one change. Waits for the disk.
     pub(crate) fn edit_quotas<'n, T>(
         &self,
@@ -277,7 +270,7 @@ impl Shared {
         }
         let keys: Vec<_> = changed.iter().map(|it| it.key().to_owned()).collect();
         table.store(changed, self.now())?;
-        self.refresh_quotas(keys.iter().map(String::as_str));
+        self.access.refresh_quotas(keys.iter().map(String::as_str));
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use rmq_auth::{Actions, Resource};
 use rmq_types::system::TOOLS_GROUP;
 
 use super::{Amount, Limits, Meters};
-use crate::shared::{Call, Failure, Shared, light};
+use crate::shared::{Call, Failure, Shared, access::Access, light};
 
 /// A read waits no longer, whatever its client allows.
 const WAIT_MAX: Duration = Duration::from_secs(20);
@@ -32,7 +32,7 @@ pub(crate) enum Turn {
     Refused(Failure),
 }
 
-impl Shared {
+impl Access {
     /// The quotas of a read; the names are resolved. Fails on a connection too many.
     #[inline]
     pub(crate) fn reading(
@@ -41,18 +41,14 @@ impl Shared {
         topic: &str,
         group: &str,
     ) -> Result<Reading, Failure> {
-        if !self.access.limits.has_any() {
+        if !self.limits.has_any() {
             return Ok(Reading::default());
         }
         let topic = light::owner(topic);
         let mut meters = self.meters(self.limited_user(call), topic, Some(group));
         if group != TOOLS_GROUP {
             meters.admit_connection(call)?;
-        } else if self
-            .access
-            .caller(call)
-            .may(Resource::topic(topic), Actions::GET)
-        {
+        } else if self.caller(call).may(Resource::topic(topic), Actions::GET) {
             // A search must not slow the topic's consumers.
             meters.0[1] = None;
         }

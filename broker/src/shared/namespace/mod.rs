@@ -17,7 +17,8 @@ use rmq_types::{
     system::{self, RETRY_PREFIX, in_namespace},
 };
 
-use super::{Call, Shared};
+use super::{Call, Shared, Tables};
+use crate::config::LiveSettings;
 use response::bare;
 use state::Question;
 
@@ -31,9 +32,9 @@ impl<T: AsRef<str> + From<String>> Name for T {}
 
 /// The namespace of a request, unless this broker ignores namespaces.
 #[inline]
-pub(crate) fn of<'a>(shared: &Shared, call: &Call<'a>) -> Option<&'a str> {
+pub(crate) fn of<'a>(settings: &LiveSettings, call: &Call<'a>) -> Option<&'a str> {
     let ext = &call.header.ext;
-    if !ext.is_true("nsd") || shared.settings.get().namespace_mode == NamespaceMode::Ignore {
+    if !ext.is_true("nsd") || settings.get().namespace_mode == NamespaceMode::Ignore {
         return None;
     }
     ext.get("ns").filter(|namespace| !namespace.is_empty())
@@ -99,7 +100,7 @@ pub(crate) fn memberships(
     beat: &ConsumerData,
 ) -> Vec<(String, Vec<SubscriptionData>)> {
     let subscriptions = &beat.subscription_data_set;
-    if of(shared, call).is_none() {
+    if of(&shared.settings, call).is_none() {
         return vec![(beat.group_name.clone(), subscriptions.clone())];
     }
     let topics = subscriptions.iter().map(|one| one.topic.as_str());
@@ -140,7 +141,7 @@ pub(crate) fn producer_groups(shared: &Shared, call: &Call<'_>, group: &str) -> 
 
 /// Whether `topic` is one that a producer of `group` in `namespace` sends to. Applications in different namespaces
 /// often share the name of their producer group, and must not decide each other's transactions.
-pub(crate) fn is_topic_of(shared: &Shared, namespace: &str, topic: &str, group: &str) -> bool {
+pub(crate) fn is_topic_of(tables: &Tables, namespace: &str, topic: &str, group: &str) -> bool {
     let Some(prefixed) = in_namespace(namespace, topic) else {
         return true;
     };
@@ -148,7 +149,7 @@ pub(crate) fn is_topic_of(shared: &Shared, namespace: &str, topic: &str, group: 
     let is_foreign = topic
         .split_once('%')
         .is_some_and(|(other, _)| in_namespace(other, group).is_some());
-    !is_foreign && !shared.tables.topics().contains(&prefixed)
+    !is_foreign && !tables.topics().contains(&prefixed)
 }
 
 /// Resolves the names of one request. `None` from a method means that the name stays as it is.
@@ -164,7 +165,7 @@ impl<'s, 'a> Resolver<'s, 'a> {
     #[inline]
     fn of(shared: &'s Shared, call: &Call<'a>) -> Option<Self> {
         Some(Self {
-            namespace: of(shared, call)?,
+            namespace: of(&shared.settings, call)?,
             is_forced: shared.settings.get().namespace_mode == NamespaceMode::Prefix,
             since: call.since,
             shared,

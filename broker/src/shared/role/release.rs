@@ -66,10 +66,10 @@ impl Replication {
     }
 
     /// Lets readers of a replica see what its master says is acknowledged.
-    pub(crate) fn show(&self, shared: &Shared, confirmed: CommitLogOffset) {
+    pub(crate) fn show(&self, store: &MessageStore, confirmed: CommitLogOffset) {
         let before = self.released.fetch_max(confirmed.get(), Ordering::AcqRel);
         if before < confirmed.get() {
-            shared.store.bound_reads(Some(confirmed));
+            store.bound_reads(Some(confirmed));
         }
     }
 }

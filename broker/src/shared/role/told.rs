@@ -8,6 +8,7 @@ use std::{
     sync::atomic::Ordering,
 };
 
+use rmq_store::MessageStore;
 use rmq_types::{
     BrokerId, CommitLogOffset, MasterEpoch, SyncStateSetEpoch,
     member::{Claim, Directive, MemberReport, VolumeId},
@@ -119,7 +120,7 @@ impl Replication {
     }
 
     /// A controller that leads answered a heartbeat.
-    pub(crate) fn heard(&self, shared: &Shared, heard: Heard) {
+    pub(crate) fn heard(&self, store: &MessageStore, heard: Heard) {
         let mut state = self.state();
         state.round = state.round.max(heard.round);
         state.heard_at = Some(self.now());
@@ -128,7 +129,7 @@ impl Replication {
             self.goodbye_heard.notify_one();
         }
         let (before, was_foreign) = (state.membership.directive(), state.membership.is_foreign());
-        let empty = shared.store.log_bounds().end == CommitLogOffset::default();
+        let empty = store.log_bounds().end == CommitLogOffset::default();
         state
             .membership
             .directed(heard.sequence, heard.directive, empty);

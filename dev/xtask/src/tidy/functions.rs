@@ -37,7 +37,7 @@ pub(super) fn check(path: &Path, text: &str, layer: u8) -> Vec<Finding> {
 }
 
 /// First line, name and number of lines of every function with a body.
-fn lengths(code: &str) -> Vec<(usize, String, usize)> {
+pub(super) fn lengths(code: &str) -> Vec<(usize, String, usize)> {
     let mut found = Vec::new();
     let lines: Vec<&str> = code.lines().collect();
     for (index, line) in lines.iter().enumerate() {

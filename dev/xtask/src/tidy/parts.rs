@@ -1,9 +1,9 @@
 //! The parts of the broker's `Shared`: how many there are, and which of them each feature uses.
 //!
-//! **Invariant:** [`USES`] is exact, so a new dependency of a feature shows in review. It covers fields that are read
-//! from a value named `shared`; the methods of `Shared` are open to every feature.
+//! **Invariant:** a function that uses one part takes that part, not all of `Shared`. [`USES`] is exact, so a new
+//! dependency of a feature shows in review. It covers the fields and the methods of values that are named `shared`.
 
-use super::{Finding, source, tokens};
+use super::{Finding, functions, source, tokens};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -21,32 +21,38 @@ const USES: &[(&str, &str)] = &[
         "access peers reads sessions stats store tables writes",
     ),
     ("archive", "peers reads store tables"),
-    ("census", "access store tables"),
-    ("clients", "access sessions store tables"),
-    ("delay", "stats store tables"),
+    ("census", "access sessions stats store tables"),
+    ("clients", "access peers reads sessions store tables"),
+    ("delay", "reads stats store tables"),
     ("features", "store tables"),
-    ("forward", "access sessions"),
+    ("forward", "access reads sessions"),
     ("integrity", "peers reads store tables"),
-    ("kv", "access peers sessions store tables"),
+    ("kv", "access peers reads sessions store tables"),
     ("lite", "access reads sessions stats store tables"),
-    ("migrate", "access peers store tables"),
-    ("new_queues", "peers tables"),
-    ("order", "reads sessions store tables writes"),
-    ("pop", "access peers reads stats store tables"),
+    ("migrate", "access peers sessions store tables"),
+    ("new_queues", "peers sessions tables"),
+    ("order", "peers reads sessions store tables writes"),
+    ("pop", "access peers reads sessions stats store tables"),
     ("pull", "access reads sessions stats store tables"),
-    ("quota", "access peers stats"),
+    ("quota", "access peers stats tables"),
     ("register", "peers tables"),
     (
         "replication",
         "peers reads sessions stats store tables writes",
     ),
     ("retention", "reads store tables"),
-    ("send", "access sessions stats store tables writes"),
-    ("server", "tables"),
+    (
+        "send",
+        "access peers reads sessions stats store tables writes",
+    ),
+    ("server", "access sessions stats tables"),
     ("tables", "store tables"),
     ("timer", "stats store tables"),
-    ("transaction", "access sessions stats store tables"),
-    ("users", "access peers"),
+    (
+        "transaction",
+        "access peers reads sessions stats store tables",
+    ),
+    ("users", "access peers tables"),
 ];
 
 pub(super) fn check(texts: &BTreeMap<PathBuf, String>) -> Vec<Finding> {
@@ -68,11 +74,17 @@ fn compare(texts: &BTreeMap<PathBuf, String>, uses: &[(&str, &str)]) -> Vec<Find
         .flat_map(|(module, list)| list.split(' ').map(move |part| (*module, part)))
         .collect();
     let mut unused = allowed.clone();
-    for (path, text) in texts {
+    let all = functions_of(texts);
+    findings.extend(all.iter().filter_map(|it| it.takes_too_much(&parts)));
+    for (path, code) in shipped(texts) {
         let Some(module) = feature_of(path) else {
             continue;
         };
-        for (line, part) in used(text, &parts) {
+        let uses = members(&code, "shared").flat_map(|(line, member)| {
+            let reached = reach(member, &all, &parts);
+            reached.into_iter().map(move |part| (line, part))
+        });
+        for (line, part) in uses {
             unused.remove(&(module, part));
             if !COMMON.contains(&part) && !allowed.contains(&(module, part)) {
                 let problem = format!(
@@ -103,23 +115,99 @@ fn parts(definition: &str) -> Vec<&str> {
 fn feature_of(path: &Path) -> Option<&str> {
     let first = path.strip_prefix(ROOT).ok()?.iter().next()?;
     let module = Path::new(first).file_stem()?.to_str()?;
-    let ships = path.extension()? == "rs" && !source::is_test_file(path);
-    (ships && !OWNERS.contains(&module)).then_some(module)
+    (!OWNERS.contains(&module)).then_some(module)
 }
 
-/// Each use of a part outside the tests, with its line.
-fn used<'a>(text: &str, parts: &[&'a str]) -> Vec<(usize, &'a str)> {
-    let (code, last) = (tokens::code(text), source::production_lines(text));
-    let found = code.match_indices("shared").filter_map(|(at, word)| {
-        let rest = code[at + word.len()..].trim_start_matches(['(', ')', ' ', '\n']);
-        let mut words = rest
-            .strip_prefix('.')?
-            .split(|c: char| !c.is_alphanumeric() && c != '_');
-        let name = words.next()?;
-        let part = parts.iter().find(|part| **part == name)?;
-        Some((code[..at].matches('\n').count() + 1, *part))
-    });
-    found.filter(|(line, _)| *line <= last).collect()
+/// The code of the broker's files, without tests, comments and strings.
+fn shipped(texts: &BTreeMap<PathBuf, String>) -> impl Iterator<Item = (&Path, String)> {
+    let ships = |path: &Path| {
+        path.starts_with(ROOT)
+            && path.extension().is_some_and(|it| it == "rs")
+            && !source::is_test_file(path)
+    };
+    let files = texts.iter().filter(move |(path, _)| ships(path));
+    files.map(|(path, text)| {
+        let lines: Vec<_> = text.lines().take(source::production_lines(text)).collect();
+        (path.as_path(), tokens::code(&lines.join("\n")))
+    })
+}
+
+/// The line of each mention of `value`, and the field or method that follows it. That is empty if none does.
+fn members<'a>(code: &'a str, value: &'a str) -> impl Iterator<Item = (usize, &'a str)> {
+    let is_word = |c: char| c.is_alphanumeric() || c == '_';
+    code.match_indices(value).filter_map(move |(at, _)| {
+        let (before, after) = (&code[..at], &code[at + value.len()..]);
+        if before.ends_with(is_word) || after.starts_with(|c| is_word(c) || c == ':') {
+            return None;
+        }
+        let rest = after.strip_prefix("()").unwrap_or(after).trim_start();
+        let member = rest.strip_prefix('.').unwrap_or_default();
+        let line = before.matches('\n').count() + 1;
+        Some((line, member.split(|c| !is_word(c)).next()?))
+    })
+}
+
+/// A method of `Shared`, or a function that takes a reference to it.
+struct Function<'a> {
+    path: &'a Path,
+    line: usize,
+    name: String,
+    is_method: bool,
+    members: BTreeSet<String>,
+}
+
+impl Function<'_> {
+    fn takes_too_much(&self, parts: &[&str]) -> Option<Finding> {
+        let part = self.members.first().filter(|_| self.members.len() == 1)?;
+        // Methods such as `Shared::now` abbreviate what every feature may use.
+        let is_shorthand = self.is_method && COMMON.contains(&part.as_str());
+        (parts.contains(&part.as_str()) && !is_shorthand).then(|| {
+            let problem = format!(
+                "`{}` takes all of `Shared` and uses only `{part}`: take that part",
+                self.name
+            );
+            Finding::new(self.path, self.line, problem)
+        })
+    }
+}
+
+fn functions_of(texts: &BTreeMap<PathBuf, String>) -> Vec<Function<'_>> {
+    let mut found = Vec::new();
+    for (path, code) in shipped(texts) {
+        let lines: Vec<&str> = code.lines().collect();
+        for (line, name, length) in functions::lengths(&code) {
+            let text = lines[line - 1..][..length].join("\n");
+            let mut items = lines[..line].iter().rev();
+            let item = items.find(|it| it.starts_with(char::is_alphabetic));
+            let is_method = item == Some(&"impl Shared {");
+            let references = ["shared: &Shared", "shared: &Arc<Shared>"];
+            if is_method || references.iter().any(|it| text.contains(it)) {
+                let body = text.split_once('{').unwrap_or_default().1;
+                let mentions = members(body, if is_method { "self" } else { "shared" });
+                found.push(Function {
+                    path,
+                    line,
+                    name,
+                    is_method,
+                    members: mentions.map(|(_, member)| member.to_owned()).collect(),
+                });
+            }
+        }
+    }
+    found
+}
+
+/// The parts that a field or a method of `Shared` reaches.
+fn reach<'p>(member: &str, all: &[Function<'_>], parts: &[&'p str]) -> Vec<&'p str> {
+    let (mut seen, mut open) = (BTreeSet::new(), vec![member]);
+    while let Some(member) = open.pop() {
+        let method = all.iter().find(|it| it.is_method && it.name == member);
+        if seen.insert(member) {
+            open.extend(method.iter().flat_map(|it| &it.members).map(String::as_str));
+        }
+    }
+    let reached = parts.iter().filter(|part| seen.contains(*part));
+    reached.copied().collect()
 }
 
 #[cfg(test)]
@@ -154,6 +242,36 @@ mod tests {
         );
         assert_eq!((found.len(), found[0].line), (1, 2));
         assert!(found[0].problem.contains("may not use `shared.peers`"));
+    }
+
+    #[test]
+    fn a_part_that_is_reached_through_methods_is_found() {
+        let methods = "impl Shared {\n    fn near(&self) { self.far(); self.store }\n    \
+            fn far(&self) { self.near(); self.peers }\n}\n";
+        let found = findings(0, &format!("{methods}shared.near();"));
+        assert_eq!((found.len(), found[0].line), (1, 5));
+        assert!(found[0].problem.contains("may not use `shared.peers`"));
+    }
+
+    #[test]
+    fn a_function_that_takes_everything_for_one_part_is_found() {
+        for (code, count) in [
+            ("fn f(shared: &Shared) { shared.store; shared.store }", 1),
+            ("fn f(shared: &Shared) { shared.store; shared.role }", 0),
+            ("fn f(shared: &Shared) { shared.store; g(shared) }", 0),
+            (
+                "impl Shared {\n    fn f(&self) { self.store }\n}\nshared.f()",
+                1,
+            ),
+            (
+                "impl Shared {\n    fn f(&self) { self.role }\n}\nshared.store",
+                0,
+            ),
+        ] {
+            let found = findings(0, code);
+            assert_eq!(found.len(), count, "{code}");
+            assert!(found.iter().all(|it| it.problem.contains("only `store`")));
+        }
     }
 
     #[test]

@@ -14,10 +14,11 @@ async fn a_renewal_applies_by_itself_and_open_connections_stay() {
     let client = Client::secured(rig.cluster.client());
     let open = client.connection(&rig.server.addr()).await.unwrap();
     rig.install(&issue(&rig.cluster.ca, PEER_NAME, RENEWED));
+    // The files are read for clients and again for peers, and may change in between.
+    let for_peers = "{certificate=\"peer\"} 2500000000\n";
     eventually("the renewal", || {
-        rig.tls.expiry() == Some(RENEWED.not_after)
+        rig.tls.expiry() == Some(RENEWED.not_after) && rig.metrics().contains(for_peers)
     });
-    assert_contains(&rig.metrics(), "{certificate=\"peer\"} 2500000000\n");
     // The new certificate lacks the address.
     assert_contains(
         &rig.refusal(rig.cluster.client()).await,

@@ -64,6 +64,11 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let result = match words.as_slice() {
+        // The runner and the harness have their own help.
+        ["--help" | "-h"] | [_, "--help" | "-h"] if !matches!(words[0], "e2e" | "bench") => {
+            workspace::say(USAGE);
+            Ok(true)
+        }
         ["tidy"] => tidy::run(),
         ["test"] => test::run("usual"),
         ["test", "--full"] => test::run("all"),
@@ -80,6 +85,9 @@ fn main() -> ExitCode {
         }
         _ => {
             eprintln!("{USAGE}");
+            if !words.is_empty() {
+                eprintln!("\nerror: `{}` fits none of these forms", words.join(" "));
+            }
             return ExitCode::from(2);
         }
     };

@@ -19,6 +19,14 @@ pub fn test(mut arguments: Arguments) -> anyhow::Result<bool> {
             all.extend(trials(*suite, &arguments)?);
         }
     }
+    anyhow::ensure!(
+        arguments.list || !all.iter().all(|it| arguments.is_filtered_out(it)),
+        "no test matches the filter: see --list"
+    );
+    anyhow::ensure!(
+        std::env::var_os("E2E_PROMISES").is_none(),
+        "E2E_PROMISES is for whole suites: unset it, and give a filter such as '[switchover]'"
+    );
     Ok(!libtest_mimic::run(&arguments, all).has_failed())
 }
 
@@ -74,6 +82,12 @@ fn verdict(name: &str, chosen: &Chosen, cases: &[Case]) -> Result<Completion, Fa
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_filter_that_matches_no_test_is_an_error() {
+        let error = test(Arguments::from_iter(["test", "no such test"])).unwrap_err();
+        assert!(error.to_string().contains("--list"), "{error}");
+    }
 
     #[test]
     fn a_test_fails_with_a_check_of_its_suite_and_not_with_another_test() {

@@ -57,16 +57,16 @@ impl Options {
         while let Some(option) = words.next() {
             let value = words
                 .next()
-                .with_context(|| format!("{option} needs a value"))?;
+                .with_context(|| format!("{option} needs a value"));
             match *option {
                 "--profile" | "--arch" | "--program" if options.quick => {
                     anyhow::bail!("--quick packs this host's dev build, so it takes no {option}")
                 }
-                "--profile" => (*value).clone_into(&mut options.profile),
-                "--arch" => (*value).clone_into(&mut options.arch),
-                "--name" => options.name = Some((*value).to_owned()),
-                "--out" => options.out = Some(PathBuf::from(value)),
-                "--program" => options.programs = value.split(',').map(PathBuf::from).collect(),
+                "--profile" => (*value?).clone_into(&mut options.profile),
+                "--arch" => (*value?).clone_into(&mut options.arch),
+                "--name" => options.name = Some((*value?).to_owned()),
+                "--out" => options.out = Some(PathBuf::from(value?)),
+                "--program" => options.programs = value?.split(',').map(PathBuf::from).collect(),
                 other => {
                     anyhow::bail!(
                         "image {other}: there are --quick, --profile, --arch, --name, --out and --program"
@@ -74,6 +74,10 @@ impl Options {
                 }
             }
         }
+        anyhow::ensure!(
+            !options.out.as_ref().is_some_and(|out| out.is_dir()),
+            "--out names a folder: give the path of the archive, such as rocketmq.tar"
+        );
         Ok(options)
     }
 }
@@ -221,6 +225,18 @@ fn git(arguments: &[&str]) -> anyhow::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_wrong_option_is_named_before_the_build() {
+        for (words, expected) in [
+            (&["--quik"][..], "there are --quick"),
+            (&["--out"], "needs a value"),
+            (&["--out", "."], "names a folder"),
+        ] {
+            let error = Options::parse(words).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
 
     #[test]
     fn options_are_read_and_an_unknown_one_is_refused() {

@@ -294,6 +294,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "retention" => &[PROGRAMS, RETENTION, RETENTION_OTHERS],
         "lifecycle" => &[PROGRAMS, LIFECYCLE, LIFECYCLE_OTHERS],
         "quotas" => &[PROGRAMS, QUOTAS],
+        "order" => &[PROGRAMS, ORDER],
         "lite" => &[PROGRAMS, LITE, LITE_OTHERS, LITE_LIMITS, SWAP_LIGHT],
         "migrate" => &[PROGRAMS, MIGRATE, MIGRATE_OTHERS],
         "simulation" => &[SIMULATION],
@@ -305,7 +306,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, retention, \
-             lifecycle, quotas, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, charts, kubernetes, kubernetes-soak, ci, rest and all"
+             lifecycle, quotas, order, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, charts, kubernetes, kubernetes-soak, ci, rest and all"
         ),
     };
     Ok(steps.to_vec())

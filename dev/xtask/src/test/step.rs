@@ -325,7 +325,9 @@ fn count_unit_tests(text: &str) -> Outcome {
 /// The dev build, unless `ROCKETMQ_BIN` names another.
 pub(super) fn tested_binary() -> PathBuf {
     let given = std::env::var_os("ROCKETMQ_BIN");
-    given.map_or_else(|| workspace::target().join("debug/rocketmq"), PathBuf::from)
+    // The steps run in the workspace's root, not in the caller's folder.
+    let given = given.and_then(|path| std::path::absolute(path).ok());
+    given.unwrap_or_else(|| workspace::target().join("debug/rocketmq"))
 }
 
 fn clients(mut command: Command, log: &Path, place: &str) -> anyhow::Result<Outcome> {

@@ -9,7 +9,9 @@ use rmq_protocol::{
 };
 
 use crate::shared::{
-    Answer, Call, Channel, Failure, Shared, namespace, session::Member, session::Sessions, success,
+    Answer, Call, Channel, Failure, Shared, namespace,
+    session::{Member, Sessions},
+    success,
 };
 
 /// A group without online members.

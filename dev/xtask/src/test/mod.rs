@@ -142,6 +142,7 @@ const MIGRATE: Step = Step::suite("migration from Java 4.9", "migrate").in_turn(
 const MIGRATE_OTHERS: Step =
     Step::suite("migration, other cases", "migrate-others").in_turn(Turn::Alone);
 const CHARTS: Step = Step::own_suite("charts", "charts");
+/// The production image, whose build checks its size.
 const IMAGE: Step = Step::cargo(
     "image",
     &["run", "--quiet", "--package", "xtask", "--", "image"],
@@ -239,6 +240,7 @@ const REST: &[Step] = &[
     LAPTOP,
     KUBERNETES_OFFERED,
     KUBERNETES_IPV6,
+    IMAGE,
 ];
 
 /// The steps that `--only` means; of those that run together, the longest first.

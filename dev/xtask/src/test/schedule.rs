@@ -15,7 +15,7 @@ pub(super) enum Turn {
     Alone,
     /// Its neighbours of the same kind too.
     Together,
-    /// Whatever comes before the next exclusive step; it has the lowest priority.
+    /// Whatever comes before the next exclusive step; it has a low priority.
     Background,
 }
 

@@ -227,7 +227,8 @@ impl Step {
     fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = if self.turn == Turn::Background {
             let mut nice = workspace::command("nice");
-            nice.args(["-n", "19"]).arg(program);
+            // At the lowest priority it would get almost no time on a host that is busy with other work.
+            nice.args(["-n", "10"]).arg(program);
             nice
         } else {
             workspace::command(program)

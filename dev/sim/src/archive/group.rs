@@ -45,6 +45,8 @@ pub(super) struct Tenure {
     pub(super) bases: Vec<Base>,
     pub(super) deleted: Vec<DeletedTopic>,
     pub(super) is_deposed: bool,
+    /// Where the log last went on from a volume without a record, which cannot prove what came before.
+    pub(super) emptied_at: u64,
 }
 
 impl Tenure {
@@ -150,6 +152,9 @@ impl Tenure {
         }
         (next.confirmed, next.hold) = (end, self.hold.min(end));
         next.bases.clear();
+        if end <= self.start {
+            next.emptied_at = end;
+        }
         next
     }
 }

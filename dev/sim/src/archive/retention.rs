@@ -252,11 +252,16 @@ impl Audit<'_> {
             from = from.max(served.records.first().map_or(u64::MAX, |it| it.log_offset));
         }
         let owed_from = self.topics.owed_from[queue.0];
+        // The status lists these too. Only a group that has lost all its records may have any.
+        let set_aside = self.catalogue.head.set_aside();
+        let set_aside = set_aside.map(|gap| gap.from..gap.to.min(self.source.emptied_at));
+        let gaps = reader.gaps().map(|gap| gap.from..gap.to);
+        let gaps: Vec<_> = gaps.chain(set_aside).collect();
         let is_owed = |it: &&Stored| {
             it.queue == queue
                 && (from..reader.end()).contains(&it.at)
                 && it.time >= owed_from
-                && !reader.gaps().any(|gap| (gap.from..gap.to).contains(&it.at))
+                && !gaps.iter().any(|gap| gap.contains(&it.at))
         };
         for owed in self.source.records.iter().filter(is_owed) {
             let found = (served.records).binary_search_by_key(&owed.at, |it| it.log_offset);

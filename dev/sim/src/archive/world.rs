@@ -309,6 +309,11 @@ impl World {
         self.tell("the number of replicas changes");
         (next.history, self.is_single) = (self.rng.next(), !self.is_single);
         next.lineage.0.clear();
+        if !self.is_single {
+            // A group's first master gives the log that it found the epoch 0.
+            let (epoch, name, start) = (0, next.history, next.start);
+            next.lineage.push(Branch { epoch, name, start });
+        }
         self.uploaders.clear();
         // They name their log by its history id.
         self.promises.clear();

@@ -61,6 +61,19 @@ fn every_retained_message_stays_readable_and_nothing_is_left_behind_over_all_see
     });
 }
 
+#[test]
+fn an_empty_volume_after_a_change_of_replicas_continues_its_history_or_reports_it() {
+    // The group of the first seed still shares a branch with its archive. The broker of the second shares nothing.
+    for (seed, event) in [
+        (8, "a forced election, at 53248"),
+        (35, "a volume that is rolled back, at 137216"),
+    ] {
+        let report = run_retaining(seed, None);
+        assert!(report.story.contains(event), "{}", report.story);
+        assert_eq!(report.violation, None, "{}", report.story);
+    }
+}
+
 fn is_found(bug: Bug, expected: &[Violation]) {
     is_found_by(run, 0, bug, expected);
 }

@@ -27,8 +27,9 @@ use super::{
     wheel,
 };
 use crate::{
+    config::FlushDiskType,
     files::{LoadError, PersistError},
-    shared::{QueueCursor, Stop},
+    shared::{QueueCursor, Shared, Stop},
 };
 
 /// What was found so far. What the queues ask for is carried out when every record was read: an
@@ -58,6 +59,7 @@ impl Recovered {
 /// Brings back every queue. Not on an io thread; no request is served yet.
 pub(crate) fn recover(pops: &Pops) -> Result<(), LoadError> {
     wheel::deliver(pops);
+    make_readable(&pops.shared)?;
     let mut cells = Recovered::default();
     for (number, noted) in pops.revive.queues() {
         let topic = pops.revive.topic();
@@ -85,6 +87,16 @@ pub(crate) fn recover(pops: &Pops) -> Result<(), LoadError> {
             %error,
             "cannot replace the pop recovery marks; those of the previous run remain on disk"
         );
+    }
+    Ok(())
+}
+
+/// With `SYNC_FLUSH`, a record that was just imported can be read only once it is on the disk.
+fn make_readable(shared: &Shared) -> Result<(), LoadError> {
+    let is_sync = shared.settings.get().flush_disk_type == FlushDiskType::Sync;
+    if is_sync && shared.store.durable_offset() < shared.store.max_offset() {
+        let path = "commitlog".into();
+        (shared.store.flush()).map_err(|source| LoadError::Io { path, source })?;
     }
     Ok(())
 }

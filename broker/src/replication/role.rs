@@ -236,20 +236,16 @@ pub(super) fn lead_after_migration(
     replication: &Replication,
 ) -> Result<(), RoleError> {
     let log_end = shared.store.max_offset();
-    shared.store.bound_reads(None);
-    // Changes in the copied log are older than the copied tables.
-    metadata::mark(shared);
-    let led = metadata::lead(shared, replication, replication.epoch());
-    let led = led.map_err(RoleError::from).and_then(|()| {
+    let led = replication.with_whole_log(&shared.store, || {
+        // Changes in the copied log are older than the copied tables.
+        metadata::mark(shared);
+        metadata::lead(shared, replication, replication.epoch())?;
         shared.store.take_appends(true);
         Ok(shared.promote(&Promotion {
             previous_epoch: None,
             log_end,
         })?)
     });
-    if replication.waits() {
-        shared.store.bound_reads(Some(replication.acknowledged()));
-    }
     if led.is_err() {
         shared.store.take_appends(false);
         shared.each_subsystem(|it| it.demote());

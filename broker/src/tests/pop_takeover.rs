@@ -22,13 +22,18 @@ const REVIVE_QUEUE: u32 = 11;
 const INVISIBLE: i64 = 3_000;
 
 /// Puts a record where the Java broker's timer keeps it until `due`, or where it has delivered it by then.
-fn delay(store: &MessageStore, (tag, key): (&str, &str), (due, is_over): (i64, bool), body: &[u8]) {
+fn delay(
+    store: &MessageStore,
+    (tag, key): (&str, &str),
+    (queue, due, is_over): (u32, i64, bool),
+    body: &[u8],
+) {
     let mut text = Vec::new();
     for (name, value) in [
         (names::UNIQ_KEY, key),
         (names::TAGS, tag),
         (names::REAL_TOPIC, REVIVE_TOPIC),
-        (names::REAL_QID, &REVIVE_QUEUE.to_string()),
+        (names::REAL_QID, &queue.to_string()),
         (names::TIMER_OUT_MS, &due.to_string()),
     ] {
         properties::push(&mut text, name, value.as_bytes());
@@ -36,7 +41,7 @@ fn delay(store: &MessageStore, (tag, key): (&str, &str), (due, is_over): (i64, b
     store
         .append_one(&Append {
             topic: if is_over { REVIVE_TOPIC } else { TIMER_TOPIC },
-            queue_id: if is_over { REVIVE_QUEUE } else { 0 },
+            queue_id: if is_over { queue } else { 0 },
             tags_code: 0,
             flag: 0,
             sys_flag: 0,
@@ -68,6 +73,22 @@ fn checkpoint(start: i64, count: usize, pop_time: i64) -> CheckpointRecord {
     }
 }
 
+/// Leaves `count` messages as a Java broker with many revive queues does that has given them out for ten minutes.
+pub(super) async fn leave_in_flight(broker: &TestBroker, count: usize) {
+    for offset in 0..count {
+        ok(broker.send_to((TOPIC, 0), "in flight", &[]).await);
+        let record = CheckpointRecord {
+            invisible_time: ASK.invisible,
+            ..checkpoint(offset as i64, 1, broker.now())
+        };
+        // The last is imported last, into the queue that is read first.
+        let queue = if offset + 1 < count { REVIVE_QUEUE } else { 16 };
+        let (store, names) = (&broker.shared().store, (CHECKPOINT_TAG, &*record.key()));
+        delay(store, names, (queue, 0, true), &record.to_json());
+    }
+    broker.commit(GROUP, (TOPIC, 0), count as i64).await;
+}
+
 /// Messages 0 to 5 were popped: 0 to 2 at once, 3 to 5 later. 1 was acked. What came before the
 /// timer's time is done with: 5 is in such a checkpoint.
 async fn folder_of_java() -> TestBroker {
@@ -91,7 +112,7 @@ async fn folder_of_java() -> TestBroker {
         delay(
             &store,
             (CHECKPOINT_TAG, &record.key()),
-            (due - 1_000, start == 0),
+            (REVIVE_QUEUE, due - 1_000, start == 0),
             &record.to_json(),
         );
     }
@@ -105,7 +126,12 @@ async fn folder_of_java() -> TestBroker {
         start_offset: 0,
         topic: TOPIC.into(),
     };
-    delay(&store, (ACK_TAG, &ack.key()), (due, false), &ack.to_json());
+    delay(
+        &store,
+        (ACK_TAG, &ack.key()),
+        (REVIVE_QUEUE, due, false),
+        &ack.to_json(),
+    );
     store.shutdown().unwrap();
     drop(store);
     let mut progress = [0; 56];
@@ -135,4 +161,13 @@ async fn what_a_java_brokers_timer_still_held_comes_again_and_what_was_acked_doe
     broker.restart().await;
     let rest = broker.pop(&ASK).await;
     assert!(rest.messages.is_empty(), "{:?}", rest.bodies());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn imported_checkpoints_count_although_readers_wait_for_a_flush() {
+    let mut broker = TestBroker::to_pop(1, "").await;
+    leave_in_flight(&broker, 3).await;
+    broker.stop().await;
+    broker.start_again_with("flushDiskType=SYNC_FLUSH\n").await;
+    assert_eq!(broker.features().pops.totals().0, 3);
 }

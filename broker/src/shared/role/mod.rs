@@ -129,6 +129,8 @@ pub(crate) struct Replication {
     pub(crate) released: AtomicU64,
     /// Answers and reads wait for replicas.
     waits: AtomicBool,
+    /// See [`Self::with_whole_log`].
+    shows_all: AtomicBool,
     /// Nobody else is needed for an acknowledgement.
     alone: AtomicBool,
     serves: AtomicU8,
@@ -218,6 +220,7 @@ impl Replication {
             acknowledged: AtomicU64::new(confirmed.get()),
             released: AtomicU64::new(0),
             waits: AtomicBool::new(true),
+            shows_all: AtomicBool::new(false),
             alone: AtomicBool::new(false),
             serves: AtomicU8::new(SERVES_NOBODY),
             term: AtomicU64::new(0),

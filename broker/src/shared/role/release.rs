@@ -58,11 +58,30 @@ impl Replication {
         if self.released.fetch_max(upto.get(), Ordering::AcqRel) >= upto.get() {
             return;
         }
-        if self.waits() {
+        if self.waits() && !self.shows_all.load(Ordering::SeqCst) {
             shared.store.bound_reads(Some(upto));
         }
         commit::answer_parked(shared, shared.writes.parked.take_durable(upto));
         shared.each_subsystem(|it| it.committed(upto));
+    }
+
+    /// Lets `recover` read all that it appends, although the links of this master go on and bring acknowledgements.
+    pub(crate) fn with_whole_log<T>(&self, store: &MessageStore, recover: impl FnOnce() -> T) -> T {
+        let bound = || {
+            if self.waits() {
+                store.bound_reads(Some(self.acknowledged()));
+            }
+        };
+        let nobody_acts = self.acting.write();
+        self.shows_all.store(true, Ordering::SeqCst);
+        drop(nobody_acts);
+        store.bound_reads(None);
+        let outcome = recover();
+        // Only one thread may begin a bound. The second call moves it past what was acknowledged in between.
+        bound();
+        self.shows_all.store(false, Ordering::SeqCst);
+        bound();
+        outcome
     }
 
     /// Lets readers of a replica see what its master says is acknowledged.

@@ -9,6 +9,8 @@ use super::{
     super::{
         TestBroker,
         migrate::source::{OldMaster, follower, progress},
+        pop_client::{GROUP, TOPIC},
+        pop_takeover::leave_in_flight,
     },
     Group,
     failover::placed,
@@ -88,4 +90,22 @@ async fn a_migration_survives_failovers_before_and_after_the_promotion() {
     group.has_all(third, "T", 0..2).await;
     let offsets = group.brokers[third].shared().tables.offsets();
     assert_eq!(offsets.committed("T", "G", 0), Some(2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn imported_checkpoints_count_although_a_replica_acknowledges_only_some_of_them_meanwhile() {
+    // So many that acknowledgements arrive during the import.
+    const IN_FLIGHT: usize = 500;
+    let mut old = OldMaster::start("").await;
+    old.broker.topic(TOPIC, 1).await;
+    old.broker.group(GROUP).await;
+    leave_in_flight(&old.broker, IN_FLIGHT).await;
+    let group = Group::start(2, &old.key(), &[]).await;
+    group.in_sync(1).await;
+    let master = &group.brokers[leader(&group, &old, &[0, 1]).await];
+    let promoting = follower(master);
+    let end = eventually("it has caught up", async || promoting.catch_up().await.ok()).await;
+    old.stop().await;
+    promoting.promote(end, Duration::ZERO).await.unwrap();
+    assert_eq!(master.features().pops.totals().0, IN_FLIGHT);
 }

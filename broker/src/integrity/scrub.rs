@@ -32,8 +32,9 @@ use crate::{
 };
 
 const FILE: &str = "scrub.json";
-/// A step reads what its rate allows in this time, so that it never occupies the disk for long.
-const STEPS_PER_SECOND: u64 = 16;
+/// A step reads what its rate allows in this time, so that it never occupies the disk for long. More steps would
+/// cost CPU time, because each wakes two threads and reads ahead in every queue that it meets.
+const STEPS_PER_SECOND: u64 = 4;
 const STEP_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// Longest pause after a step: a changed rate takes effect within it.
 const PAUSE_MAX: Duration = Duration::from_secs(10);

@@ -47,7 +47,7 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
         Ok(kube.kubectl(&left)?.trim().is_empty())
     })?;
     let restored = RocketMq::prepare(kube, NAME)?;
-    restored.apply(&restoring(&minio, &restored, false)?)?;
+    restored.apply(&restoring(&minio, &restored, "standby: false")?)?;
     restored.until(CHANGE, "the restore has ended", |it| is(it, "Restored"))?;
     restored.until_ready(CHANGE)?;
     expect_messages(&restored, &topic, &archived)?;
@@ -62,8 +62,12 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
 fn promote(minio: &Minio<'_>, source: &RocketMq<'_>, topic: &str) -> anyhow::Result<()> {
     let kube = source.kube;
     source.admin(&["archive", "flush"])?;
+    // So soon after its restore, the source could be a drill, and is not chosen unless it is named.
+    let object = source.until(CHANGE, "the log is archived", |it| is(it, "Archived"))?;
+    let incarnation = &object["status"]["archive"]["incarnation"];
     let standby = RocketMq::prepare(kube, NAME)?;
-    standby.apply(&restoring(minio, &standby, true)?)?;
+    let choice = format!("standby: true, incarnation: {incarnation}");
+    standby.apply(&restoring(minio, &standby, &choice)?)?;
     standby.until(CHANGE, "the cluster stands by", |it| {
         it["status"]["phase"] == "Standby"
     })?;
@@ -78,12 +82,11 @@ fn promote(minio: &Minio<'_>, source: &RocketMq<'_>, topic: &str) -> anyhow::Res
     standby.admin(&["send", topic, "promoted"]).map(drop)
 }
 
-/// A spec that names no incarnation, because the latest is evident.
-fn restoring(minio: &Minio<'_>, cluster: &RocketMq<'_>, is_standby: bool) -> Found {
+/// A spec with these further fields in `restoreFrom`.
+fn restoring(minio: &Minio<'_>, cluster: &RocketMq<'_>, choice: &str) -> Found {
     let bucket = minio.offer_to(cluster.namespace())?;
-    let fields = format!(
-        "{{archive: {{{bucket}, interval: 2s}}, restoreFrom: {{{bucket}, standby: {is_standby}}}, "
-    );
+    let fields =
+        format!("{{archive: {{{bucket}, interval: 2s}}, restoreFrom: {{{bucket}, {choice}}}, ");
     Ok(light().replacen('{', &fields, 1))
 }
 

@@ -9,8 +9,8 @@ use super::super::rocketmq::CHANGE;
 use super::replicas::{Group, kill, light};
 use anyhow::Context as _;
 
-/// More than one pull brings.
-const SENT: u32 = 300;
+/// More than `admin consume` reads ahead, because a group whose pulls have reached the end no longer lags.
+const SENT: u32 = 1000;
 
 pub(super) fn check(kube: &KubeCluster) -> Found {
     // Whoever is not at the end lags.

@@ -44,6 +44,9 @@ pub(in super::super) fn check(group: &Group<'_>) -> Found {
     let prometheus = Prometheus::start(kube, &pods, &monitor, &rules)?;
     group.switch_over(&[])?;
     lag_is_counted_once(cluster, &prometheus)?;
+    // Only such a topic has the metrics of order.
+    let ordered = ["topic", "create", "ordered", "-a", "keep.order=true"];
+    cluster.admin(&[&ordered[..], &["--cluster", cluster.name()]].concat())?;
     let mut queries = dashboard_queries(cluster)?;
     let panels = queries.len();
     let alerts: Vec<_> = items(&rules["spec"]["groups"][0]["rules"]).collect();

@@ -180,6 +180,10 @@ impl Stage {
             fs::write(master.home.join("conf/plain_acl.yml"), plain_acl())?;
         }
         master.start()?;
+        // Java fails this request until it has sampled its rates once.
+        until_done(LIMIT, "the old master's figures", || {
+            self.remote.runtime_number(&master.address, "bootTimestamp")
+        })?;
         self.create_topics(&master.address, group == GROUPS[0])?;
         self.masters.push(master);
         Ok(())

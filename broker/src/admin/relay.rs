@@ -124,7 +124,9 @@ fn ask(shared: &Shared, group: &str, member: &Member<Channel>, request: Command)
     let answer = wait(shared, member, request, ANSWER_TIMEOUT);
     answer.map_err(|error| {
         let code = match error {
-            CallError::Timeout { .. } => response_code::CONSUME_MSG_TIMEOUT,
+            CallError::Timeout { .. } | CallError::StillSilent { .. } => {
+                response_code::CONSUME_MSG_TIMEOUT
+            }
             CallError::Connect { .. }
             | CallError::ConnectTimeout { .. }
             | CallError::Closed { .. }

@@ -12,7 +12,7 @@ const BACKLOG: i32 = 1024;
 
 /// Opens a non-blocking listener. Pass the addresses that it reports through [`canonical`].
 pub fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
-    let socket = bound(addr)?;
+    let socket = bound(addr, Sharing::WithReserved)?;
     socket.set_nonblocking(true)?;
     socket.listen(BACKLOG)?;
     Ok(socket.into())
@@ -30,26 +30,37 @@ pub fn canonical(mut addr: SocketAddr) -> SocketAddr {
     addr
 }
 
-pub(crate) fn bound(addr: SocketAddr) -> io::Result<Socket> {
+/// Which ports a bind accepts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sharing {
+    /// Also one that is reserved and has no listener.
+    WithReserved,
+    /// Only one that nobody has bound.
+    Unused,
+}
+
+pub(crate) fn bound(addr: SocketAddr, sharing: Sharing) -> io::Result<Socket> {
     if !addr.ip().is_unspecified() {
-        return bind_exactly(addr);
+        return bind_exactly(addr, sharing);
     }
-    match bind_exactly((Ipv6Addr::UNSPECIFIED, addr.port()).into()) {
+    match bind_exactly((Ipv6Addr::UNSPECIFIED, addr.port()).into(), sharing) {
         // The kernel has no IPv6.
         Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
-            bind_exactly((Ipv4Addr::UNSPECIFIED, addr.port()).into())
+            bind_exactly((Ipv4Addr::UNSPECIFIED, addr.port()).into(), sharing)
         }
         bound => bound,
     }
 }
 
-fn bind_exactly(addr: SocketAddr) -> io::Result<Socket> {
+fn bind_exactly(addr: SocketAddr, sharing: Sharing) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
     if addr.is_ipv6() {
         socket.set_only_v6(false)?;
     }
-    socket.set_reuse_address(true)?;
+    socket.set_reuse_address(sharing == Sharing::WithReserved)?;
     socket.bind(&addr.into())?;
+    // A listener can join a reserved port only if both sockets have the option.
+    socket.set_reuse_address(true)?;
     Ok(socket)
 }
 

@@ -78,6 +78,12 @@ pub enum CallError {
         /// The limit given.
         after: Duration,
     },
+    /// The peer did not respond to an earlier request, nor in the short time that this one was given.
+    #[error("still no response from {addr}")]
+    StillSilent {
+        /// The peer.
+        addr: String,
+    },
     /// The connection closed before the answer came; whether the work was done is unknown.
     #[error("connection to {addr} closed before the response to request {code} arrived")]
     Closed {
@@ -116,7 +122,7 @@ impl CallError {
             | Self::ConnectTimeout { .. }
             | Self::Send { .. }
             | Self::TooManyPending { .. } => true,
-            Self::Timeout { .. } | Self::Closed { .. } => false,
+            Self::Timeout { .. } | Self::StillSilent { .. } | Self::Closed { .. } => false,
         }
     }
 }

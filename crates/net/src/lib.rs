@@ -13,6 +13,7 @@
 #![warn(missing_docs)]
 
 pub mod admission;
+mod ask;
 mod bind;
 mod buffers;
 mod client;
@@ -31,6 +32,7 @@ mod pauses;
 mod pending;
 mod proxy_protocol;
 mod quiet;
+mod reserve;
 mod service;
 mod share;
 mod socket;
@@ -40,15 +42,17 @@ mod turn;
 mod unfinished;
 pub mod x509;
 
+pub use ask::{Asker, Round};
 pub use bind::{canonical, listen};
 pub use client::{Client, ClientOptions, ClientSecurity, watch_for_silence};
 pub use connection::{Connection, ConnectionId};
 pub use error::{BindError, CallError, SendError};
 pub use io::IoThreads;
-pub use listener::{ListenOptions, Listener, ListenerStats, ReservedPort};
+pub use listener::{ListenOptions, Listener, ListenerStats};
 pub use pauses::{CLIENT_TIMEOUT, Pauses};
 pub use proxy_protocol::read_proxy_header;
 pub use quiet::QuietLog;
+pub use reserve::{ReservedPort, port_beside};
 pub use rmq_auth::Credentials;
 pub use service::{Gathered, Outbox, Request, Service};
 pub use ticks::{next_tick, ticks};

@@ -11,13 +11,12 @@ use std::time::Duration;
 
 use rmq_protocol::remoting::Serializer;
 use rmq_types::limits::FRAME_BYTES_MAX;
-use socket2::Socket;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use crate::bind::{bound, canonical, listen};
+use crate::bind::{canonical, listen};
 use crate::connection::Protection;
 use crate::drive::{Driver, Side};
 use crate::endpoint::{Endpoint, Limits};
@@ -197,36 +196,6 @@ impl Listener {
 impl Drop for Listener {
     fn drop(&mut self) {
         self.task.abort();
-    }
-}
-
-/// An address that is this process's own before anybody listens on it.
-///
-/// The port is bound, without listening, until the value is dropped, so the kernel gives it to no
-/// other process; a [`Listener`] of this process binds it as well, since both ask for
-/// `SO_REUSEADDR`. Keep it until the listener is bound. Only Linux allows that second bind, so other
-/// systems check the port and release it at once.
-#[derive(Debug)]
-pub struct ReservedPort {
-    addr: SocketAddr,
-    _held: Option<Socket>,
-}
-
-impl ReservedPort {
-    /// Takes `addr`; with port 0 a free port. Fails if another process listens there.
-    pub fn take(addr: SocketAddr) -> io::Result<Self> {
-        let socket = bound(addr)?;
-        let taken = socket.local_addr()?.as_socket().map(canonical);
-        Ok(Self {
-            addr: taken.ok_or(io::ErrorKind::Unsupported)?,
-            _held: cfg!(target_os = "linux").then_some(socket),
-        })
-    }
-
-    /// The address taken.
-    #[must_use]
-    pub fn addr(&self) -> SocketAddr {
-        self.addr
     }
 }
 

@@ -7,25 +7,23 @@
 //! asks the kernel itself, and may be too late.
 
 use crate::local::plan::{ProcessPlan, Role};
-use socket2::{Domain, Protocol, SockAddr, Socket, Type};
+use rmq_net::{ReservedPort, port_beside};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
-/// Tries for a port whose neighbours are free as well.
-const TRIES: usize = 200;
 /// The fast channel and the health page below a broker's port, and replication above it, as with
 /// the usual ports.
-const BROKER_NEIGHBOURS: [i32; 3] = [-2, -1, 1];
-const BROKER_HEALTH: i32 = -1;
+const BROKER_NEIGHBOURS: [i16; 3] = [-2, -1, 1];
+const BROKER_HEALTH: i16 = -1;
 /// Clients of the 4.x protocol connect one port below those of gRPC.
-const PROXY_NEIGHBOURS: [i32; 1] = [-1];
+const PROXY_NEIGHBOURS: [i16; 1] = [-1];
 
 /// The ports of one process, held until the value is dropped.
 #[derive(Debug)]
 pub(crate) struct Reserved {
     pub(crate) listen: SocketAddr,
     pub(crate) health: SocketAddr,
-    _held: Vec<Socket>,
+    _held: Vec<ReservedPort>,
 }
 
 /// Takes free ports for a process that was planned without; `None` if it has its ports.
@@ -33,22 +31,20 @@ pub(crate) fn reserve(plan: &ProcessPlan) -> io::Result<Option<Reserved>> {
     if plan.listen.port() != 0 {
         return Ok(None);
     }
-    let ip = plan.listen.ip();
     if !can_hold_ports() {
         return chosen(plan);
     }
-    let neighbours: &[i32] = match plan.role {
+    let neighbours: &[i16] = match plan.role {
         Role::Proxy => &PROXY_NEIGHBOURS,
         Role::NameServer | Role::Controller => &[],
-        Role::Broker => return broker(ip).map(Some),
+        Role::Broker => return broker(plan.listen).map(Some),
     };
-    let (listen, mut held) = row(ip, neighbours)?;
-    let (health, last) = hold(plan.health.ip(), 0)?;
-    held.push(last);
+    let listen = ReservedPort::take_free(plan.listen, neighbours)?;
+    let health = ReservedPort::take_free(plan.health, &[])?;
     Ok(Some(Reserved {
-        listen,
-        health,
-        _held: held,
+        listen: listen.addr(),
+        health: health.addr(),
+        _held: vec![listen, health],
     }))
 }
 
@@ -62,11 +58,12 @@ fn can_hold_ports() -> bool {
 /// chosen and given back at once. So are those of a broker that is asked about its restore before it listens.
 fn chosen(plan: &ProcessPlan) -> io::Result<Option<Reserved>> {
     let (listen, health) = if !plan.restore.is_empty() {
-        let reserved = broker(plan.listen.ip())?;
+        let reserved = broker(plan.listen)?;
         (reserved.listen, reserved.health)
     } else if plan.role == Role::Controller {
-        let (listen, _first) = hold(plan.listen.ip(), 0)?;
-        (listen, hold(plan.health.ip(), 0)?.0)
+        let listen = ReservedPort::take_free(plan.listen, &[])?;
+        let health = ReservedPort::take_free(plan.health, &[])?;
+        (listen.addr(), health.addr())
     } else {
         return Ok(None);
     };
@@ -77,59 +74,14 @@ fn chosen(plan: &ProcessPlan) -> io::Result<Option<Reserved>> {
     }))
 }
 
-fn broker(ip: IpAddr) -> io::Result<Reserved> {
-    let (listen, held) = row(ip, &BROKER_NEIGHBOURS)?;
-    let health = SocketAddr::new(ip, beside(listen, BROKER_HEALTH).unwrap_or_default());
+fn broker(addr: SocketAddr) -> io::Result<Reserved> {
+    let held = ReservedPort::take_free(addr, &BROKER_NEIGHBOURS)?;
+    let listen = held.addr();
     Ok(Reserved {
         listen,
-        health,
-        _held: held,
+        health: port_beside(listen, BROKER_HEALTH).ok_or(io::ErrorKind::AddrNotAvailable)?,
+        _held: vec![held],
     })
-}
-
-/// A free port whose neighbours are free as well, and all of them held.
-fn row(ip: IpAddr, neighbours: &[i32]) -> io::Result<(SocketAddr, Vec<Socket>)> {
-    // Refused ones are kept until the end, so that no try meets the same port again.
-    let mut refused = Vec::new();
-    for _ in 0..TRIES {
-        let (listen, socket) = hold(ip, 0)?;
-        let held: Option<Vec<Socket>> = neighbours
-            .iter()
-            .map(|step| hold(ip, beside(listen, *step)?).ok().map(|held| held.1))
-            .collect();
-        if let Some(mut held) = held {
-            held.push(socket);
-            return Ok((listen, held));
-        }
-        refused.push(socket);
-    }
-    Err(io::Error::new(
-        io::ErrorKind::AddrInUse,
-        format!("cannot find a free port with free adjacent ports on {ip}"),
-    ))
-}
-
-/// The port `step` away; `None` where there is none for an ordinary user.
-fn beside(addr: SocketAddr, step: i32) -> Option<u16> {
-    let port = i32::from(addr.port()) + step;
-    u16::try_from(port).ok().filter(|port| *port > 1024)
-}
-
-/// Binds without listening; port 0 takes a free one.
-fn hold(ip: IpAddr, port: u16) -> io::Result<(SocketAddr, Socket)> {
-    let wanted = SocketAddr::new(ip, port);
-    let socket = Socket::new(
-        Domain::for_address(wanted),
-        Type::STREAM,
-        Some(Protocol::TCP),
-    )?;
-    // Asked for only after the bind: with it, a port that somebody else holds in the same way
-    // would be taken for free.
-    socket.bind(&SockAddr::from(wanted))?;
-    socket.set_reuse_address(true)?;
-    let bound = socket.local_addr()?.as_socket();
-    let bound = bound.ok_or_else(|| io::Error::other("the TCP socket has no IP address"))?;
-    Ok((bound, socket))
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -180,7 +132,9 @@ mod tests {
             .collect();
         let mut ports: Vec<u16> = all
             .iter()
-            .flat_map(|reserved| [-2, -1, 0, 1].map(|step| beside(reserved.listen, step).unwrap()))
+            .flat_map(|reserved| {
+                [-2, -1, 0, 1].map(|step| port_beside(reserved.listen, step).unwrap().port())
+            })
             .collect();
         ports.sort_unstable();
         ports.dedup();

@@ -54,7 +54,7 @@ impl Refusal {
     /// has them.
     pub(crate) fn of_call(error: &CallError) -> Self {
         match error {
-            CallError::Timeout { .. } => {
+            CallError::Timeout { .. } | CallError::StillSilent { .. } => {
                 Self::new(Code::ProxyTimeout, "the broker did not respond in time")
             }
             CallError::TooManyPending { .. }

@@ -14,14 +14,14 @@ use tonic::server::NamedService as _;
 use tonic::service::Routes;
 
 use crate::proto::v2::messaging_service_server::MessagingServiceServer;
-use crate::rpc::{Gateway, Rpc, counted};
+use crate::rpc::{Proxy, Rpc, counted};
 
 type Messaging = MessagingServiceServer<Rpc>;
 
 /// See the module.
 #[derive(Clone, Debug)]
 pub(crate) struct Front {
-    pub(crate) gateway: Arc<Gateway>,
+    pub(crate) proxy: Arc<Proxy>,
     pub(crate) messaging: Messaging,
     pub(crate) others: Routes,
 }
@@ -40,8 +40,8 @@ impl Service<http::Request<Body>> for Front {
         let path = request.uri().path().strip_prefix('/');
         let method = path.and_then(|path| path.strip_prefix(Messaging::NAME));
         if method == Some("/ReceiveMessage") {
-            let (gateway, answer) = (Arc::clone(&self.gateway), self.messaging.call(request));
-            return Box::pin(async move { Ok(answer.await?.map(|body| counting(gateway, body))) });
+            let (proxy, answer) = (Arc::clone(&self.proxy), self.messaging.call(request));
+            return Box::pin(async move { Ok(answer.await?.map(|body| counting(proxy, body))) });
         }
         if method.is_some_and(|method| method.starts_with('/')) {
             return self.messaging.call(request);
@@ -50,6 +50,6 @@ impl Service<http::Request<Body>> for Front {
     }
 }
 
-fn counting(gateway: Arc<Gateway>, body: Body) -> Body {
-    Body::new(body.map_frame(move |frame| frame.map_data(|bytes| counted(&gateway, bytes))))
+fn counting(proxy: Arc<Proxy>, body: Body) -> Body {
+    Body::new(body.map_frame(move |frame| frame.map_data(|bytes| counted(&proxy, bytes))))
 }

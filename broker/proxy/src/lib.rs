@@ -1,9 +1,9 @@
-//! The gateway of 5.x clients: gRPC on one side, the remoting protocol of brokers on the other.
+//! The proxy of 5.x clients: gRPC on one side, the remoting protocol of brokers on the other.
 //!
 //! Owns the service `apache.rocketmq.v2.MessagingService`, the sessions of its clients, the renewal of
-//! what push consumers work on, and a port at which 4.x clients reach every broker. **Invariant:** the gateway keeps nothing that a broker
+//! what push consumers work on, and a port at which 4.x clients reach every broker. **Invariant:** the proxy keeps nothing that a broker
 //! could miss: when it ends, every message comes again after its invisible time, at any other
-//! gateway. It stores no message and decides no order.
+//! proxy. It stores no message and decides no order.
 //!
 //! The proxy checks a gRPC call, turns it into remoting requests (`rules/`, pure) and asks the brokers of the topic's
 //! route; answers become statuses and streams. It holds no message of its own: one that cannot be delivered any more is
@@ -39,5 +39,5 @@ mod wire;
 pub use backend::{Answer, Peer, Reply, Upstream};
 pub use clocks::Clocks;
 pub use config::{AccessAddr, AccessOptions, ConfigError, Limits, Options, RemotingPort};
-pub use server::{Probe, Proxy, StartError};
+pub use server::{Probe, ProxyServer, StartError};
 pub use tls::{TlsError, TlsFiles, TlsMode, TlsOptions};

@@ -1,7 +1,7 @@
-//! A running gateway: its port, its loop, its end.
+//! A running proxy: its port, its loop, its end.
 //!
-//! **Invariant:** the port is taken before [`Proxy::start`] returns, and free again when
-//! [`Proxy::shutdown`] has returned. A stop ends streams first, then waits for calls, then gives
+//! **Invariant:** the port is taken before [`ProxyServer::start`] returns, and free again when
+//! [`ProxyServer::shutdown`] has returned. A stop ends streams first, then waits for calls, then gives
 //! renewed messages back and waits for what calls left to be done, all within the patience of the options.
 
 use std::io;
@@ -27,7 +27,7 @@ use crate::incoming::Incoming;
 use crate::proto;
 use crate::proto::v2::messaging_service_server::MessagingServiceServer;
 use crate::remoting::Port;
-use crate::rpc::{Gateway, Rpc};
+use crate::rpc::{Proxy, Rpc};
 use crate::tls::{GrpcTls, TlsError};
 use crate::upkeep;
 
@@ -42,7 +42,7 @@ const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
 /// The outgoing buffer that stays with each broker's connection: all calls of all clients go through it.
 const UPSTREAM_BYTES_KEPT: usize = 256 * 1024;
 
-/// Why a gateway did not start.
+/// Why a proxy did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The options.
@@ -64,10 +64,10 @@ pub enum StartError {
     Reflection(#[source] tonic_reflection::server::Error),
 }
 
-/// A running gateway.
+/// A running proxy.
 #[derive(Debug)]
-pub struct Proxy {
-    gateway: Arc<Gateway>,
+pub struct ProxyServer {
+    proxy: Arc<Proxy>,
     addr: SocketAddr,
     serving: JoinHandle<Result<(), tonic::transport::Error>>,
     remoting: Option<Port>,
@@ -75,8 +75,8 @@ pub struct Proxy {
     tls: Arc<GrpcTls>,
 }
 
-impl Proxy {
-    /// Starts a gateway that reaches brokers over sockets.
+impl ProxyServer {
+    /// Starts a proxy that reaches brokers over sockets.
     pub async fn start(options: Options, clock: Arc<dyn Clock>) -> Result<Self, StartError> {
         let upstream = Arc::new(Client::new(ClientOptions {
             // Every broker reads both forms, and this one needs no escaping.
@@ -89,7 +89,7 @@ impl Proxy {
         Self::start_with(options, Arc::new(Running::new(clock)), upstream).await
     }
 
-    /// Starts a gateway with these clocks and this way to brokers.
+    /// Starts a proxy with these clocks and this way to brokers.
     pub async fn start_with(
         options: Options,
         clock: Arc<dyn Clocks>,
@@ -107,8 +107,8 @@ impl Proxy {
         let addr = rmq_net::canonical(listener.local_addr().map_err(listen)?);
         let cluster = Cluster::new(upstream, options.name_servers.clone());
         let limits = options.limits.clone();
-        let gateway = Arc::new(Gateway::new(cluster, options, clock));
-        let messaging = MessagingServiceServer::new(Rpc(Arc::clone(&gateway)))
+        let proxy = Arc::new(Proxy::new(cluster, options, clock));
+        let messaging = MessagingServiceServer::new(Rpc(Arc::clone(&proxy)))
             .max_decoding_message_size(limits.request_bytes_max);
         let (health, health_service) = tonic_health::server::health_reporter();
         health.set_serving::<MessagingServiceServer<Rpc>>().await;
@@ -118,12 +118,12 @@ impl Proxy {
                 .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         };
         let reflection = described().build_v1().map_err(StartError::Reflection)?;
-        // As the Java gateway has it, for tools that know no other.
+        // As the Java proxy has it, for tools that know no other.
         let older = described()
             .build_v1alpha()
             .map_err(StartError::Reflection)?;
         let front = Front {
-            gateway: Arc::clone(&gateway),
+            proxy: Arc::clone(&proxy),
             messaging,
             others: Routes::new(health_service)
                 .add_service(reflection)
@@ -137,26 +137,26 @@ impl Proxy {
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_concurrent_streams(limits.streams_per_connection_max);
-        let remoting = Port::open(&gateway, addr)?;
+        let remoting = Port::open(&proxy, addr)?;
         if let Some(port) = &remoting {
             tracing::info!(address = %port.addr(), "listening for remoting (4.x) clients");
         }
-        gateway.tasks.spawn(upkeep::run(Arc::clone(&gateway)));
-        gateway.tasks.spawn(upkeep::look(Arc::clone(&gateway)));
+        proxy.tasks.spawn(upkeep::run(Arc::clone(&proxy)));
+        proxy.tasks.spawn(upkeep::look(Arc::clone(&proxy)));
         let incoming = Incoming::new(
             listener,
-            gateway.seats.clone(),
+            proxy.seats.clone(),
             tls.acceptor.clone(),
-            gateway.options.proxy_protocol,
+            proxy.options.proxy_protocol,
         );
-        let mut stopping = gateway.stopping.subscribe();
+        let mut stopping = proxy.stopping.subscribe();
         let stop = async move {
-            // The gateway holds the sender: the channel cannot close before it is told.
+            // The proxy holds the sender: the channel cannot close before it is told.
             let _ = stopping.wait_for(|stop| *stop).await;
         };
         let serve = server.serve_with_incoming_shutdown(front, incoming, stop);
         Ok(Self {
-            gateway,
+            proxy,
             addr,
             serving: spawn(serve),
             remoting,
@@ -177,22 +177,22 @@ impl Proxy {
         self.remoting.as_ref().map(Port::addr)
     }
 
-    /// Looks at the gateway while it runs.
+    /// Looks at the proxy while it runs.
     #[must_use]
     pub fn probe(&self) -> Probe {
-        Probe(Arc::clone(&self.gateway), Arc::clone(&self.tls))
+        Probe(Arc::clone(&self.proxy), Arc::clone(&self.tls))
     }
 
     /// Stops in order.
     pub async fn shutdown(mut self) {
-        let patience = self.gateway.options.shutdown_patience;
+        let patience = self.proxy.options.shutdown_patience;
         let deadline = tokio::time::Instant::now() + patience;
         self.health
             .set_not_serving::<MessagingServiceServer<Rpc>>()
             .await;
-        self.gateway.stopping.send_replace(true);
+        self.proxy.stopping.send_replace(true);
         // A call that hangs is not to take the time in which messages are given back.
-        let calls_until = match self.gateway.renewals().len() {
+        let calls_until = match self.proxy.renewals().len() {
             0 => deadline,
             _ => deadline - patience / 10,
         };
@@ -201,16 +201,16 @@ impl Proxy {
             Ok(ended) => tracing::warn!(?ended, "the gRPC server stopped with an error"),
             Err(_) => self.serving.abort(),
         }
-        self.gateway.release_renewed();
+        self.proxy.release_renewed();
         if let Some(port) = self.remoting.take() {
             port.close().await;
         }
         let left = deadline.saturating_duration_since(tokio::time::Instant::now());
-        self.gateway.tasks.end(left).await;
+        self.proxy.tasks.end(left).await;
     }
 }
 
-impl Drop for Proxy {
+impl Drop for ProxyServer {
     fn drop(&mut self) {
         self.serving.abort();
     }
@@ -224,9 +224,9 @@ fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> J
     tokio::spawn(task)
 }
 
-/// Says how a gateway is.
+/// Says how a proxy is.
 #[derive(Clone, Debug)]
-pub struct Probe(Arc<Gateway>, Arc<GrpcTls>);
+pub struct Probe(Arc<Proxy>, Arc<GrpcTls>);
 
 impl Probe {
     /// Whether clients can use it: it is not stopping, and knows a broker.

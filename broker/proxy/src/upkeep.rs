@@ -1,4 +1,4 @@
-//! What the gateway does by itself: renewals, heartbeats of its clients to brokers, streams that
+//! What the proxy does by itself: renewals, heartbeats of its clients to brokers, streams that
 //! stand still, clients that are gone, copies of lite subscriptions.
 //!
 //! **Invariant:** one loop, one beat a second; what asks brokers runs beside it, at most
@@ -12,7 +12,7 @@ use futures::stream::{StreamExt as _, iter};
 
 use crate::access::Caller;
 use crate::proto::v2::Code;
-use crate::rpc::{Gateway, Subscriber};
+use crate::rpc::{Proxy, Subscriber};
 use crate::rules::handle;
 use crate::rules::renewal::{Due, Step};
 
@@ -20,70 +20,70 @@ const BEAT: Duration = Duration::from_secs(1);
 /// Renewals that are at brokers at a time.
 const AT_A_TIME: usize = 256;
 
-/// Runs until the gateway is stopping.
-pub(crate) async fn run(gateway: Arc<Gateway>) {
-    let mut stopping = gateway.stopping.subscribe();
+/// Runs until the proxy is stopping.
+pub(crate) async fn run(proxy: Arc<Proxy>) {
+    let mut stopping = proxy.stopping.subscribe();
     loop {
         tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => return,
-            () = tokio::time::sleep(BEAT) => beat(&gateway),
+            () = tokio::time::sleep(BEAT) => beat(&proxy),
         }
     }
 }
 
-/// Looks for brokers and follows their access settings until the gateway is stopping.
-pub(crate) async fn look(gateway: Arc<Gateway>) {
-    let mut stopping = gateway.stopping.subscribe();
+/// Looks for brokers and follows their access settings until the proxy is stopping.
+pub(crate) async fn look(proxy: Arc<Proxy>) {
+    let mut stopping = proxy.stopping.subscribe();
     let looks = async {
         loop {
-            gateway.look().await;
+            proxy.look().await;
             tokio::time::sleep(BEAT).await;
         }
     };
     tokio::select! {
         biased;
         _ = stopping.wait_for(|stop| *stop) => {}
-        _ = futures::future::join(looks, gateway.access.follow_brokers()) => {}
+        _ = futures::future::join(looks, proxy.access.follow_brokers()) => {}
     }
 }
 
 /// One beat.
-pub(crate) fn beat(gateway: &Arc<Gateway>) {
-    let now = gateway.steady();
-    for (owner, parcels) in gateway.deliveries.stalled(now) {
+pub(crate) fn beat(proxy: &Arc<Proxy>) {
+    let now = proxy.steady();
+    for (owner, parcels) in proxy.deliveries.stalled(now) {
         tracing::info!(
             client = owner.client,
             group = owner.group,
             messages = parcels.len(),
             "a client stopped reading a receive stream; making its messages visible again"
         );
-        gateway.give_back(owner, parcels);
+        proxy.give_back(owner, parcels);
     }
-    gateway.attempts().expire(now);
-    for client in gateway.sessions.gone(now) {
+    proxy.attempts().expire(now);
+    for client in proxy.sessions.gone(now) {
         tracing::info!(client, "a client has disconnected");
     }
     // Not only those that went just now: a pop that waited may bring messages after its client's end.
-    let holders = gateway.renewals().clients();
+    let holders = proxy.renewals().clients();
     for client in holders {
-        if gateway.sessions.get(&client).is_none() {
-            gateway.release(&client);
+        if proxy.sessions.get(&client).is_none() {
+            proxy.release(&client);
         }
     }
-    let members = gateway.sessions.due(now);
+    let members = proxy.sessions.due(now);
     if !members.is_empty() {
-        let beating = Arc::clone(gateway);
-        gateway.tasks.spawn(async move {
+        let beating = Arc::clone(proxy);
+        proxy.tasks.spawn(async move {
             let beating = &beating;
             let beat = |client: String| async move { beating.beat(&client).await };
             iter(members).for_each_concurrent(AT_A_TIME, beat).await;
         });
     }
-    let subscribers = gateway.subscribers.due(now);
+    let subscribers = proxy.subscribers.due(now);
     if !subscribers.is_empty() {
-        let reading = Arc::clone(gateway);
-        gateway.tasks.spawn(async move {
+        let reading = Arc::clone(proxy);
+        proxy.tasks.spawn(async move {
             let reading = &reading;
             let refresh = |one: Arc<Subscriber>| async move { reading.refresh(&one).await };
             iter(subscribers)
@@ -91,26 +91,26 @@ pub(crate) fn beat(gateway: &Arc<Gateway>) {
                 .await;
         });
     }
-    let due = gateway.renewals().due(gateway.now());
+    let due = proxy.renewals().due(proxy.now());
     if !due.is_empty() {
-        let renewing = Arc::clone(gateway);
-        gateway.tasks.spawn(async move {
+        let renewing = Arc::clone(proxy);
+        proxy.tasks.spawn(async move {
             let renewal = |due| renew(&renewing, due);
             iter(due).for_each_concurrent(AT_A_TIME, renewal).await;
         });
     }
 }
 
-async fn renew(gateway: &Gateway, due: Due) {
+async fn renew(proxy: &Proxy, due: Due) {
     let kept = &due.kept;
     let time = match due.step {
         Step::Renew(time) => time,
-        Step::GiveUp => match gateway.cluster.group(&due.owner.group).await {
+        Step::GiveUp => match proxy.cluster.group(&due.owner.group).await {
             Ok(terms) => terms.delay(kept.consumed),
             Err(_) => Duration::from_secs(1),
         },
     };
-    let outcome = gateway
+    let outcome = proxy
         .change(
             &Caller::Unrestricted,
             &due.owner.group,
@@ -121,7 +121,7 @@ async fn renew(gateway: &Gateway, due: Due) {
         .await;
     let outcome = match outcome {
         Ok(renewed) => {
-            gateway.metrics.renewed.fetch_add(1, Ordering::Relaxed);
+            proxy.metrics.renewed.fetch_add(1, Ordering::Relaxed);
             Some(renewed)
         }
         Err(refusal) => {
@@ -133,12 +133,12 @@ async fn renew(gateway: &Gateway, due: Due) {
                 && handle::lite_topic(&kept.handle).is_some()
             {
                 // Its client has settled it through another proxy.
-                gateway.renewals().remove(&due.owner, &due.first);
+                proxy.renewals().remove(&due.owner, &due.first);
             }
             None
         }
     };
-    let now = gateway.now();
-    gateway.renewals().done(&due, outcome, now);
-    gateway.renewed.notify_waiters();
+    let now = proxy.now();
+    proxy.renewals().done(&due, outcome, now);
+    proxy.renewed.notify_waiters();
 }

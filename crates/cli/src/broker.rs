@@ -11,7 +11,7 @@ use rmq_broker::config::Settings;
 use rmq_broker::{Broker, Probe, Starting, in_force};
 use rmq_config::Outcome;
 use rmq_protocol::body::RestoreStatus;
-use rmq_proxy::Proxy;
+use rmq_proxy::ProxyServer;
 use rmq_types::SystemClock;
 use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -71,7 +71,7 @@ pub(crate) fn run(args: &BrokerArgs) -> anyhow::Result<()> {
         settings.metrics_prom_exporter_port.get() as u16,
     );
     let data = PathBuf::from(&settings.store_path_root_dir);
-    let gateway = args
+    let proxy = args
         .enable_proxy
         .then(|| proxy::within_broker(args.proxy_config.as_deref(), &settings))
         .transpose()?
@@ -90,15 +90,15 @@ pub(crate) fn run(args: &BrokerArgs) -> anyhow::Result<()> {
     };
     role::run(role, &place, async || {
         let broker = Box::pin(Broker::start(settings, Arc::new(SystemClock), starting)).await?;
-        let Some(options) = gateway else {
-            let gateway = None;
-            return Ok(Server { broker, gateway });
+        let Some(options) = proxy else {
+            let proxy = None;
+            return Ok(Server { broker, proxy });
         };
-        match Box::pin(Proxy::start(options, Arc::new(SystemClock))).await {
-            Ok(gateway) => {
-                tracing::info!(address = %gateway.local_addr(), "serving gRPC clients");
-                let gateway = Some(gateway);
-                Ok(Server { broker, gateway })
+        match Box::pin(ProxyServer::start(options, Arc::new(SystemClock))).await {
+            Ok(proxy) => {
+                tracing::info!(address = %proxy.local_addr(), "serving gRPC clients");
+                let proxy = Some(proxy);
+                Ok(Server { broker, proxy })
             }
             Err(error) => {
                 broker.shutdown().await?;
@@ -177,7 +177,7 @@ const FAILURE_POLL: std::time::Duration = std::time::Duration::from_secs(2);
 
 struct Server {
     broker: Broker,
-    gateway: Option<Proxy>,
+    proxy: Option<ProxyServer>,
 }
 
 impl Running for Server {
@@ -188,7 +188,7 @@ impl Running for Server {
     fn health(&self) -> Arc<dyn HealthSource> {
         Arc::new(Health {
             broker: self.broker.probe(),
-            gateway: self.gateway.as_ref().map(Proxy::probe),
+            proxy: self.proxy.as_ref().map(ProxyServer::probe),
         })
     }
 
@@ -206,14 +206,14 @@ impl Running for Server {
 
     async fn shutdown(self) -> anyhow::Result<()> {
         // First who asks, then who answers.
-        if let Some(gateway) = self.gateway {
-            gateway.shutdown().await;
+        if let Some(proxy) = self.proxy {
+            proxy.shutdown().await;
         }
         Ok(self.broker.shutdown().await?)
     }
 
     async fn retire(self) -> anyhow::Result<()> {
-        if let Some(proxy) = self.gateway {
+        if let Some(proxy) = self.proxy {
             proxy.shutdown().await;
         }
         Ok(self.broker.retire().await?)
@@ -242,7 +242,7 @@ impl StartSource for Start {
 
 struct Health {
     broker: Probe,
-    gateway: Option<rmq_proxy::Probe>,
+    proxy: Option<rmq_proxy::Probe>,
 }
 
 impl HealthSource for Health {
@@ -252,9 +252,7 @@ impl HealthSource for Health {
 
     fn ready(&self) -> Result<(), String> {
         self.broker.ready()?;
-        self.gateway
-            .as_ref()
-            .map_or(Ok(()), rmq_proxy::Probe::ready)
+        self.proxy.as_ref().map_or(Ok(()), rmq_proxy::Probe::ready)
     }
 
     fn restart_safety(&self) -> Result<String, String> {
@@ -267,8 +265,8 @@ impl HealthSource for Health {
 
     fn metrics(&self, out: &mut String) {
         out.push_str(&self.broker.metrics_text());
-        if let Some(gateway) = &self.gateway {
-            gateway.metrics(out);
+        if let Some(proxy) = &self.proxy {
+            proxy.metrics(out);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `rocketmq proxy`: a gateway for 5.x clients from Java's `rmq-proxy.json`, or our own YAML.
+//! `rocketmq proxy`: a proxy for 5.x clients from Java's `rmq-proxy.json`, or our own YAML.
 //!
 //! **Invariant:** arguments win over the file. What is wrong with the configuration is said before
 //! anything is opened.
@@ -7,7 +7,7 @@ use crate::observe::HealthSource;
 use crate::role::{self, Place, RoleArgs, Running};
 use anyhow::Context as _;
 use rmq_config::{Outcome, Sources};
-use rmq_proxy::{AccessOptions, Options, Probe, Proxy};
+use rmq_proxy::{AccessOptions, Options, Probe, ProxyServer};
 use rmq_types::SystemClock;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// How long after a pod's SIGTERM its Service may still send it new connections.
 const ENDPOINT_REMOVAL: Duration = Duration::from_secs(5);
-/// Where the Java gateway has its metrics.
+/// Where the Java proxy has its metrics.
 const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 5557);
 /// `remotingAccessAddr` where the file has none: in a pod it may be made of the node's address.
 pub(crate) const ACCESS_ADDR: &str = "ROCKETMQ_REMOTING_ACCESS_ADDR";
@@ -46,7 +46,7 @@ pub(crate) fn run(args: &ProxyArgs) -> anyhow::Result<()> {
         return role::print_config(&options.show(), &warnings);
     }
     options.check()?;
-    // Nothing but the lock that keeps a second gateway of the same folder out.
+    // Nothing but the lock that keeps a second proxy of the same folder out.
     let data = role.data_dir("proxy")?;
     let place = Place {
         role: "proxy",
@@ -57,12 +57,12 @@ pub(crate) fn run(args: &ProxyArgs) -> anyhow::Result<()> {
         tls: options.remoting_tls.clone(),
     };
     role::run(role, &place, async || {
-        let proxy = Box::pin(Proxy::start(options, Arc::new(SystemClock))).await?;
+        let proxy = Box::pin(ProxyServer::start(options, Arc::new(SystemClock))).await?;
         Ok(Server(proxy))
     })
 }
 
-/// Settings of a gateway within a broker's process, which Java calls local mode. NameServers are the
+/// Settings of a proxy within a broker's process, which Java calls local mode. NameServers are the
 /// broker's, unless the file names others.
 pub(crate) fn within_broker(
     config: Option<&Path>,
@@ -119,7 +119,7 @@ fn configure(args: &ProxyArgs) -> anyhow::Result<Outcome<Options>> {
     Ok(read)
 }
 
-struct Server(Proxy);
+struct Server(ProxyServer);
 
 impl Running for Server {
     /// Clients are served on the runtime itself: a thread for every two cores, as in a broker, but at
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_within_a_broker_asks_the_brokers_name_servers() {
+    fn a_proxy_within_a_broker_asks_the_brokers_name_servers() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("rmq-proxy.json");
         std::fs::write(&file, r#"{"proxyMode":"LOCAL"}"#).unwrap();

@@ -1,8 +1,8 @@
-//! Where brokers and NameServers are asked: the gateway's other side.
+//! Where brokers and NameServers are asked: the proxy's other side.
 //!
 //! **Invariant:** every question has a deadline, and what is kept of answers is bounded and grows
 //! old. [`Upstream`] is all that differs between ways to brokers: a client over sockets, or whatever
-//! a test puts there. A gateway beside a broker uses the same over loopback.
+//! a test puts there. A proxy beside a broker uses the same over loopback.
 
 mod cache;
 mod cluster;

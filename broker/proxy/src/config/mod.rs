@@ -26,7 +26,7 @@ pub enum ConfigError {
     /// An address that is none.
     #[error("remotingAccessAddr={0} is not valid: write host or host:port")]
     AccessAddr(String),
-    /// A gateway of its own that was to be part of a broker.
+    /// A proxy of its own that was to be part of a broker.
     #[error("proxyMode=LOCAL is a proxy inside a broker: start it with `broker --enable-proxy`")]
     Local,
     /// Permissions cannot be checked without knowing the user.
@@ -64,7 +64,7 @@ impl Default for AccessOptions {
     }
 }
 
-/// Bounds of what clients may hold in the gateway. Beyond each of them the answer is
+/// Bounds of what clients may hold in the proxy. Beyond each of them the answer is
 /// `TOO_MANY_REQUESTS`, or a connection that is closed at once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -135,7 +135,7 @@ pub enum RemotingPort {
     Off,
 }
 
-/// Where clients of the 4.x protocol reach a gateway behind a balancer: a host, as in Java, or `host:port`.
+/// Where clients of the 4.x protocol reach a proxy behind a balancer: a host, as in Java, or `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessAddr(Authority);
 
@@ -161,11 +161,11 @@ impl AccessAddr {
     }
 }
 
-/// A gateway's settings.
+/// A proxy's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// It is to be part of a broker's process (`proxyMode=LOCAL`); whoever starts both takes this
-    /// back, because the gateway itself works in the same way.
+    /// back, because the proxy itself works in the same way.
     pub local: bool,
     /// Where clients connect; port 0 takes a free one.
     pub listen: SocketAddr,
@@ -275,7 +275,7 @@ impl Options {
         TABLE.reference(&Draft::new(Self::default()))
     }
 
-    /// Whether a gateway can be started with it.
+    /// Whether a proxy can be started with it.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.local {
             return Err(ConfigError::Local);
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_needs_a_name_server() {
+    fn a_proxy_needs_a_name_server() {
         assert!(Options::default().check().is_err());
         assert!(read("namesrvAddr: ' ; '").unwrap().check().is_err());
     }

@@ -1,4 +1,4 @@
-//! The port of 4.x clients: the gateway is their NameServer and every broker.
+//! The port of 4.x clients: the proxy is their NameServer and every broker.
 //!
 //! **Invariant:** each client's connection has connections of its own to brokers behind it, so
 //! brokers know it, share queues with it and can ask it as if it were there itself. They end with it.
@@ -21,7 +21,7 @@ use rmq_protocol::remoting::{Command, response_code};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::config::RemotingPort;
-use crate::rpc::Gateway;
+use crate::rpc::Proxy;
 use crate::server::StartError;
 use crate::tasks::Tasks;
 
@@ -43,28 +43,25 @@ pub(crate) struct Port {
 
 impl Port {
     /// Opens the port, if there shall be one. `beside` is where gRPC is.
-    pub(crate) fn open(
-        gateway: &Arc<Gateway>,
-        beside: SocketAddr,
-    ) -> Result<Option<Self>, StartError> {
-        let (port, wanted) = match gateway.options.remoting {
+    pub(crate) fn open(proxy: &Arc<Proxy>, beside: SocketAddr) -> Result<Option<Self>, StartError> {
+        let (port, wanted) = match proxy.options.remoting {
             RemotingPort::Off => return Ok(None),
             RemotingPort::At(port) => (port, true),
             RemotingPort::Beside => (beside.port().saturating_sub(1), false),
         };
         let addr = SocketAddr::new(beside.ip(), port);
-        let io = IoThreads::start(1, "gateway-io")
+        let io = IoThreads::start(1, "proxy-io")
             .map_err(|source| StartError::Listen { addr, source })?;
         let front = Arc::new(Front {
-            gateway: Arc::clone(gateway),
+            proxy: Arc::clone(proxy),
             tunnels: Mutex::default(),
-            room: Arc::new(Semaphore::new(gateway.options.limits.remoting_bytes_max)),
+            room: Arc::new(Semaphore::new(proxy.options.limits.remoting_bytes_max)),
             tasks: Tasks::default(),
         });
         let options = ListenOptions {
-            connections_max: gateway.options.limits.connections_max,
-            proxy_protocol: gateway.options.proxy_protocol,
-            tls: rmq_net::tls::Tls::open(&gateway.options.remoting_tls)?,
+            connections_max: proxy.options.limits.connections_max,
+            proxy_protocol: proxy.options.proxy_protocol,
+            tls: rmq_net::tls::Tls::open(&proxy.options.remoting_tls)?,
             resets_on_crash: true,
             ..ListenOptions::new(addr)
         };
@@ -97,7 +94,7 @@ impl Port {
 
 /// What listens there.
 struct Front {
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     tunnels: Mutex<HashMap<ConnectionId, mpsc::Sender<Admitted>>>,
     /// One permit for each byte.
     room: Arc<Semaphore>,
@@ -113,7 +110,7 @@ impl Front {
         let remark = header.remark.as_deref().map_or(0, str::len);
         let bytes = REQUEST_BYTES + fields.sum::<usize>() + remark + request.body.len();
         // One that is larger than all the room passes alone, or it never would.
-        let bytes = bytes.min(self.gateway.options.limits.remoting_bytes_max);
+        let bytes = bytes.min(self.proxy.options.limits.remoting_bytes_max);
         let room = Arc::clone(&self.room).try_acquire_many_owned(bytes.try_into().ok()?);
         let room = room.ok()?;
         let body = Bytes::copy_from_slice(request.body);
@@ -125,13 +122,13 @@ impl Service for Front {
     fn opened(&self, conn: &Arc<Connection>) {
         let (sender, requests) = mpsc::channel(QUEUE);
         self.tunnels.lock().insert(conn.id(), sender);
-        let tunnel = tunnel::run(Arc::clone(&self.gateway), Arc::clone(conn), requests);
+        let tunnel = tunnel::run(Arc::clone(&self.proxy), Arc::clone(conn), requests);
         self.tasks.spawn(tunnel);
     }
 
     fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
         let tunnel = self.tunnels.lock().get(&conn.id()).cloned();
-        let in_time = self.gateway.check_in_time(CLIENT_TIMEOUT);
+        let in_time = self.proxy.check_in_time(CLIENT_TIMEOUT);
         for request in requests {
             let why = match (&in_time, self.admit(request)) {
                 (Err(refusal), _) => refusal.message.as_str(),

@@ -22,7 +22,7 @@ use tokio::task::coop::unconstrained;
 use super::Admitted;
 use crate::backend::{Peer, Reply, Upstream};
 use crate::proto::v2::Code;
-use crate::rpc::Gateway;
+use crate::rpc::Proxy;
 use crate::rules::forwarding;
 use crate::rules::refusal::Refusal;
 
@@ -35,16 +35,16 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 /// Serves a client until its connection ends.
 pub(super) async fn run(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     conn: Arc<Connection>,
     mut requests: mpsc::Receiver<Admitted>,
 ) {
-    let line = gateway.cluster.relay(Arc::new(Client(Arc::clone(&conn))));
+    let line = proxy.cluster.relay(Arc::new(Client(Arc::clone(&conn))));
     let local = conn.local_addr();
-    let access = gateway.options.remoting_access.as_ref();
+    let access = proxy.options.remoting_access.as_ref();
     let own = access.map_or_else(|| local.to_string(), |access| access.or_port(local.port()));
     let tunnel = Arc::new(Tunnel {
-        gateway,
+        proxy,
         line,
         own,
         lanes: Default::default(),
@@ -59,7 +59,7 @@ pub(super) async fn run(
                 if !conn.is_open() && !command.is_oneway() {
                     continue;
                 }
-                if let Err(refusal) = tunnel.gateway.access.relay(command, conn.peer_addr()).await {
+                if let Err(refusal) = tunnel.proxy.access.relay(command, conn.peer_addr()).await {
                     give(&conn, (!command.is_oneway()).then(|| refused(command.opaque, refusal)));
                     continue;
                 }
@@ -103,7 +103,7 @@ impl Peer for Client {
 }
 
 struct Tunnel {
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     line: Arc<dyn Upstream>,
     /// Where the client reached us: there it finds every broker too.
     own: String,
@@ -144,7 +144,7 @@ impl Tunnel {
         let answer = self.line.call(&addr, request, within).await;
         // Without a topic, a master is found by the one of its own name.
         if let Some(topic) = topic.or(name) {
-            self.gateway.cluster.heard(&topic, &answer);
+            self.proxy.cluster.heard(&topic, &answer);
         }
         answer.map_err(|error| Refusal::of_call(&error))
     }
@@ -152,7 +152,7 @@ impl Tunnel {
     /// The route of a topic, in which the proxy stands for every broker.
     async fn route(&self, request: &Command) -> Result<Command, Refusal> {
         let topic = request.ext.get("topic").unwrap_or_default();
-        let route = self.gateway.cluster.route_to_pass_on(topic).await?;
+        let route = self.proxy.cluster.route_to_pass_on(topic).await?;
         let route = route.seen_at(&self.own);
         let standard = request.version >= VERSION_STANDARD_JSON
             || request.ext.is_true("acceptStandardJsonOnly");
@@ -166,7 +166,7 @@ impl Tunnel {
 
     /// The master that a request is for.
     async fn master(&self, name: Option<&str>, topic: Option<&str>) -> Result<String, Refusal> {
-        let cluster = &self.gateway.cluster;
+        let cluster = &self.proxy.cluster;
         let lane = java_hash(topic.unwrap_or_default()).unsigned_abs() as usize % LANES;
         let _turn = self.lanes[lane].lock().await;
         if let Some(name) = name {
@@ -198,12 +198,12 @@ impl Tunnel {
     async fn ask(&self, addr: &str, request: &Command) -> Result<Command, CallError> {
         let within = forwarding::within(request);
         let answer = self.line.call(addr, request.clone(), within).await;
-        answer.inspect_err(|_| self.gateway.cluster.doubt_masters())
+        answer.inspect_err(|_| self.proxy.cluster.doubt_masters())
     }
 
     /// Tells all masters; one that does not answer is told again with the client's next heartbeat.
     async fn everywhere(&self, request: Command) -> Result<Command, Refusal> {
-        let masters = self.gateway.cluster.masters().await?;
+        let masters = self.proxy.cluster.masters().await?;
         let calls = masters.iter().map(|addr| self.ask(addr, &request));
         let mut first = Err(Refusal::internal("no broker responds"));
         for answer in futures::future::join_all(calls).await {
@@ -217,7 +217,7 @@ impl Tunnel {
     }
 
     async fn anywhere(&self, request: Command) -> Result<Command, Refusal> {
-        let masters = self.gateway.cluster.masters().await?;
+        let masters = self.proxy.cluster.masters().await?;
         let mut last = Refusal::internal("no broker responds");
         for addr in masters.iter() {
             match self.ask(addr, &request).await {

@@ -1,6 +1,6 @@
 //! Acknowledging, changing the invisible time, dead letters: everything that needs a handle.
 //!
-//! **Invariant:** a handle that the gateway renewed is replaced by its newest form first; the client
+//! **Invariant:** a handle that the proxy renewed is replaced by its newest form first; the client
 //! never sees that there are several, also when it has to try again. A handle is checked before a
 //! broker is asked to do anything with it; it carries its broker's time, so that broker has the last word
 //! on whether it has expired.
@@ -25,7 +25,7 @@ use crate::proto::v2::{
     ChangeInvisibleDurationRequest, ChangeInvisibleDurationResponse, Code,
     ForwardMessageToDeadLetterQueueRequest, ForwardMessageToDeadLetterQueueResponse, Resource,
 };
-use crate::rpc::{Context, Gateway};
+use crate::rpc::{Context, Proxy};
 use crate::rules::handle;
 use crate::rules::refusal::{self, Refusal};
 use crate::rules::renewal::{Owner, Taken};
@@ -43,7 +43,7 @@ const GIVEN_BACK: Duration = Duration::from_secs(1);
 enum Attempt {
     /// A client had the message.
     Made,
-    /// It never left the gateway, or its client has suspended it.
+    /// It never left the proxy, or its client has suspended it.
     Unused,
 }
 
@@ -52,7 +52,7 @@ fn owner(client: String, group: Option<&Resource>) -> Result<Owner, Refusal> {
 }
 
 pub(super) async fn ack(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     asked: AckMessageRequest,
 ) -> Result<AckMessageResponse, Refusal> {
@@ -64,7 +64,7 @@ pub(super) async fn ack(
             format!("the request has {count} entries; it must have between 1 and {ENTRIES_MAX}");
         return Err(Refusal::new(Code::BadRequest, text));
     }
-    let acked = |entry| acked(&gateway, &context.caller, &owner, &topic, entry);
+    let acked = |entry| acked(&proxy, &context.caller, &owner, &topic, entry);
     let entries = match <[_; 1]>::try_from(asked.entries) {
         // What every official client sends.
         Ok([only]) => vec![acked(only).await],
@@ -83,15 +83,13 @@ pub(super) async fn ack(
 }
 
 async fn acked(
-    gateway: &Gateway,
+    proxy: &Proxy,
     caller: &Caller,
     owner: &Owner,
     topic: &str,
     entry: AckMessageEntry,
 ) -> AckMessageResultEntry {
-    let outcome = gateway
-        .ack(caller, owner, topic, &entry.receipt_handle)
-        .await;
+    let outcome = proxy.ack(caller, owner, topic, &entry.receipt_handle).await;
     AckMessageResultEntry {
         message_id: entry.message_id,
         receipt_handle: entry.receipt_handle,
@@ -103,7 +101,7 @@ async fn acked(
 }
 
 pub(super) async fn change(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     asked: ChangeInvisibleDurationRequest,
 ) -> Result<ChangeInvisibleDurationResponse, Refusal> {
@@ -118,14 +116,14 @@ pub(super) async fn change(
         return Err(Refusal::new(Code::IllegalInvisibleTime, text));
     };
     let invisible = polling::of_change(invisible)?;
-    let claim = gateway.claim(&owner, &asked.receipt_handle).await?;
+    let claim = proxy.claim(&owner, &asked.receipt_handle).await?;
     let attempt = if asked.suspend() {
         Attempt::Unused
     } else {
         Attempt::Made
     };
     let names = (owner.group.as_str(), topic.as_str());
-    let changed = gateway
+    let changed = proxy
         .change_as(&context.caller, names, &claim.newest, invisible, attempt)
         .await;
     let (receipt_handle, status) = match changed {
@@ -146,14 +144,14 @@ pub(super) async fn change(
 }
 
 pub(super) async fn dead_letter(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     asked: ForwardMessageToDeadLetterQueueRequest,
 ) -> Result<ForwardMessageToDeadLetterQueueResponse, Refusal> {
     let topic = validate::topic(asked.topic.as_ref())?;
     let owner = owner(context.client, asked.group.as_ref())?;
-    let claim = gateway.claim(&owner, &asked.receipt_handle).await?;
-    gateway
+    let claim = proxy.claim(&owner, &asked.receipt_handle).await?;
+    proxy
         .to_dead_letters(
             &context.caller,
             &owner.group,
@@ -171,7 +169,7 @@ pub(super) async fn dead_letter(
 /// A client's handle while a broker is asked about it. Dropped before it is [`Claim::done`] (refused, or
 /// the client went away), it can be claimed again: by the client's next try.
 struct Claim<'a> {
-    gateway: &'a Gateway,
+    proxy: &'a Proxy,
     owner: &'a Owner,
     first: &'a str,
     /// The handle that counts.
@@ -189,8 +187,8 @@ impl Claim<'_> {
     fn settle(&mut self, done: bool) {
         if std::mem::take(&mut self.kept) {
             let (owner, first) = (self.owner, self.first);
-            self.gateway.renewals().settle(owner, first, done);
-            self.gateway.renewed.notify_waiters();
+            self.proxy.renewals().settle(owner, first, done);
+            self.proxy.renewed.notify_waiters();
         }
     }
 }
@@ -201,7 +199,7 @@ impl Drop for Claim<'_> {
     }
 }
 
-impl Gateway {
+impl Proxy {
     /// The handle that counts for a client's handle, which is not renewed any more from now on.
     async fn claim<'a>(&'a self, owner: &'a Owner, first: &'a str) -> Result<Claim<'a>, Refusal> {
         // Nearly always: nobody has to wait.
@@ -239,7 +237,7 @@ impl Gateway {
             Taken::Busy => return None,
         };
         Some(Claim {
-            gateway: self,
+            proxy: self,
             owner,
             first,
             newest,
@@ -326,7 +324,7 @@ impl Gateway {
     }
 
     /// Changes the invisible time; the new handle, and when the message becomes visible at the earliest,
-    /// by this gateway's clock.
+    /// by this proxy's clock.
     pub(crate) async fn change(
         &self,
         caller: &Caller,
@@ -405,9 +403,9 @@ impl Gateway {
 
     /// Acknowledges a message that no filter of its group wants.
     pub(crate) fn ack_unwanted(self: &Arc<Self>, owner: &Owner, topic: &str, handle: String) {
-        let (gateway, owner, topic) = (Arc::clone(self), owner.clone(), topic.to_owned());
+        let (proxy, owner, topic) = (Arc::clone(self), owner.clone(), topic.to_owned());
         self.tasks.spawn(async move {
-            if let Err(refusal) = gateway
+            if let Err(refusal) = proxy
                 .ack(&Caller::Unrestricted, &owner, &topic, &handle)
                 .await
             {
@@ -421,9 +419,9 @@ impl Gateway {
 
     /// Moves a message that was delivered often enough to the dead letters.
     pub(crate) fn bury(self: &Arc<Self>, owner: &Owner, topic: &str, handle: String, id: String) {
-        let (gateway, owner, topic) = (Arc::clone(self), owner.clone(), topic.to_owned());
+        let (proxy, owner, topic) = (Arc::clone(self), owner.clone(), topic.to_owned());
         self.tasks.spawn(async move {
-            let outcome = gateway
+            let outcome = proxy
                 .to_dead_letters(&Caller::Unrestricted, &owner.group, &topic, &handle, &id)
                 .await;
             if let Err(refusal) = outcome {
@@ -437,7 +435,7 @@ impl Gateway {
 
     /// Makes messages visible again that did not reach their client.
     pub(crate) fn give_back(self: &Arc<Self>, owner: Owner, parcels: Vec<Parcel>) {
-        let gateway = Arc::clone(self);
+        let proxy = Arc::clone(self);
         let count = parcels.len() as u64;
         self.metrics.given_back.fetch_add(count, Ordering::Relaxed);
         // The bodies are not counted any more, so they do not wait for the broker.
@@ -447,7 +445,7 @@ impl Gateway {
             .collect();
         self.tasks.spawn(async move {
             for (handle, topic) in handles {
-                gateway
+                proxy
                     .make_visible(&owner, &topic, &handle, Attempt::Unused)
                     .await;
             }
@@ -460,25 +458,25 @@ impl Gateway {
         if left.is_empty() {
             return;
         }
-        let gateway = Arc::clone(self);
+        let proxy = Arc::clone(self);
         self.tasks.spawn(async move {
             for (owner, kept) in left {
-                gateway
+                proxy
                     .make_visible(&owner, &kept.topic, &kept.handle, Attempt::Made)
                     .await;
             }
         });
     }
 
-    /// For a stop: makes the messages visible again that were renewed, since no other gateway takes the
+    /// For a stop: makes the messages visible again that were renewed, since no other proxy takes the
     /// handles that their clients have. The others can still be acknowledged anywhere.
     pub(crate) fn release_renewed(self: &Arc<Self>) {
         let renewed = self.renewals().renewed();
-        let gateway = Arc::clone(self);
+        let proxy = Arc::clone(self);
         self.tasks.spawn(async move {
-            let gateway = &gateway;
+            let proxy = &proxy;
             let release = |(owner, topic, first): (Owner, String, String)| async move {
-                gateway
+                proxy
                     .make_visible(&owner, &topic, &first, Attempt::Made)
                     .await;
             };

@@ -10,7 +10,7 @@ use tonic::metadata::MetadataMap;
 
 use crate::access::{Caller, Claim};
 use crate::proto::v2::{Code, Resource};
-use crate::rpc::Gateway;
+use crate::rpc::Proxy;
 use crate::rules::namespace::Named;
 use crate::rules::permission::Protected;
 use crate::rules::polling;
@@ -39,16 +39,16 @@ pub(crate) struct Context {
 impl Context {
     /// The only way to a context, so that no handler runs for a call that was not admitted.
     pub(crate) async fn admit<T: Protected + Named>(
-        gateway: &Gateway,
+        proxy: &Proxy,
         call: &'static str,
         request: &mut Request<T>,
     ) -> Result<Self, Refusal> {
-        let access = &gateway.access;
+        let access = &proxy.access;
         let claim = access.claim(call, request);
         let client = text(request.metadata(), "x-mq-client-id")
             .unwrap_or_default()
             .to_owned();
-        let namespace = gateway
+        let namespace = proxy
             .resolve(claim.as_ref(), &client, request.get_mut())
             .await?;
         let caller = access.admit(claim.as_ref(), request.get_ref()).await?;
@@ -59,11 +59,11 @@ impl Context {
                 "the header x-mq-client-id is missing or too long",
             ));
         }
-        gateway.sessions.check_owner(&client, caller.name())?;
+        proxy.sessions.check_owner(&client, caller.name())?;
         let left = text(headers, "grpc-timeout").and_then(polling::grpc_timeout);
         // The deadline counts from the read, and the client's cancellation may still be unread behind the call.
         if let Some(left) = left {
-            gateway.check_in_time(left)?;
+            proxy.check_in_time(left)?;
         }
         Ok(Self {
             client,

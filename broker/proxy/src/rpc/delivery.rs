@@ -19,7 +19,7 @@ use tokio_stream::Stream;
 
 use crate::proto::v2::receive_message_response::Content;
 use crate::proto::v2::{Message, ReceiveMessageResponse, Status};
-use crate::rpc::Gateway;
+use crate::rpc::Proxy;
 use crate::rules::incoming::timestamp;
 use crate::rules::renewal::Owner;
 
@@ -120,7 +120,7 @@ impl Deliveries {
 /// Bytes of a receive that HTTP/2 holds.
 struct Counted {
     bytes: Bytes,
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
 }
 
 impl AsRef<[u8]> for Counted {
@@ -131,22 +131,22 @@ impl AsRef<[u8]> for Counted {
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        let waiting = &self.gateway.deliveries.bytes;
+        let waiting = &self.proxy.deliveries.bytes;
         waiting.fetch_sub(self.bytes.len(), Ordering::Relaxed);
     }
 }
 
 /// The same bytes, which count as waiting for a client until they are dropped.
-pub(crate) fn counted(gateway: &Arc<Gateway>, bytes: Bytes) -> Bytes {
-    let waiting = &gateway.deliveries.bytes;
+pub(crate) fn counted(proxy: &Arc<Proxy>, bytes: Bytes) -> Bytes {
+    let waiting = &proxy.deliveries.bytes;
     waiting.fetch_add(bytes.len(), Ordering::Relaxed);
-    let gateway = Arc::clone(gateway);
-    Bytes::from_owner(Counted { bytes, gateway })
+    let proxy = Arc::clone(proxy);
+    Bytes::from_owner(Counted { bytes, proxy })
 }
 
 /// The stream of one receive.
 pub(crate) struct Delivery {
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     head: Option<Status>,
     open: Option<(u64, Arc<Shared>)>,
     /// Messages still to be given.
@@ -158,35 +158,35 @@ pub(crate) struct Delivery {
 
 impl Delivery {
     /// A stream of nothing but a status.
-    pub(crate) fn empty(gateway: &Arc<Gateway>, status: Status) -> Self {
+    pub(crate) fn empty(proxy: &Arc<Proxy>, status: Status) -> Self {
         Self {
-            gateway: Arc::clone(gateway),
+            proxy: Arc::clone(proxy),
             head: Some(status),
             open: None,
             due: 0,
             is_over: false,
-            began: gateway.now(),
+            began: proxy.now(),
             _seat: None,
         }
     }
 
     /// A stream of messages.
     pub(crate) fn of(
-        gateway: &Arc<Gateway>,
+        proxy: &Arc<Proxy>,
         status: Status,
         owner: Owner,
         parcels: Vec<Parcel>,
         seat: OwnedSemaphorePermit,
     ) -> Self {
-        let now = gateway.steady();
+        let now = proxy.steady();
         let due = parcels.len();
         Self {
-            gateway: Arc::clone(gateway),
+            proxy: Arc::clone(proxy),
             head: Some(status),
-            open: Some(gateway.deliveries.begin(owner, parcels, now)),
+            open: Some(proxy.deliveries.begin(owner, parcels, now)),
             due,
             is_over: false,
-            began: gateway.now(),
+            began: proxy.now(),
             _seat: Some(seat),
         }
     }
@@ -197,7 +197,7 @@ impl Delivery {
         }
         let (_, shared) = self.open.as_ref()?;
         let mut state = shared.state.lock();
-        state.moved_at = self.gateway.steady();
+        state.moved_at = self.proxy.steady();
         let Some(parcel) = state.parcels.pop_front() else {
             self.due = 0;
             let text = "the client stopped reading the stream; its messages will be redelivered";
@@ -205,11 +205,8 @@ impl Delivery {
         };
         drop(state);
         self.due -= 1;
-        self.gateway.deliveries.left(std::slice::from_ref(&parcel));
-        self.gateway
-            .metrics
-            .delivered
-            .fetch_add(1, Ordering::Relaxed);
+        self.proxy.deliveries.left(std::slice::from_ref(&parcel));
+        self.proxy.metrics.delivered.fetch_add(1, Ordering::Relaxed);
         Some(Ok(parcel.message))
     }
 }
@@ -242,11 +239,11 @@ impl Drop for Delivery {
         let Some((id, shared)) = self.open.take() else {
             return;
         };
-        self.gateway.deliveries.open.lock().remove(&id);
+        self.proxy.deliveries.open.lock().remove(&id);
         let parcels: Vec<_> = shared.state.lock().parcels.drain(..).collect();
         if !parcels.is_empty() {
-            self.gateway.deliveries.left(&parcels);
-            self.gateway.give_back(shared.owner.clone(), parcels);
+            self.proxy.deliveries.left(&parcels);
+            self.proxy.give_back(shared.owner.clone(), parcels);
         }
     }
 }

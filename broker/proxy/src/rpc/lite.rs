@@ -26,7 +26,7 @@ use crate::proto::v2::telemetry_command::Command as Told;
 use crate::proto::v2::{
     NotifyUnsubscribeLiteCommand, SyncLiteSubscriptionRequest, SyncLiteSubscriptionResponse,
 };
-use crate::rpc::{Context, Gateway};
+use crate::rpc::{Context, Proxy};
 use crate::rules::lite::{self, LiteTerms, Rate};
 use crate::rules::lite_set::{self, LiteSet};
 use crate::rules::refusal::{self, Refusal};
@@ -137,28 +137,28 @@ fn control(caller: &Caller, change: &LiteSubscription) -> Command {
 }
 
 pub(super) async fn sync(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     request: SyncLiteSubscriptionRequest,
 ) -> Result<SyncLiteSubscriptionResponse, Refusal> {
-    let (limits, now) = (&gateway.options.limits, gateway.steady());
+    let (limits, now) = (&proxy.options.limits, proxy.steady());
     let change = lite::change(context.client, request, limits.lite_topic_bytes_max)?;
-    let terms = (gateway.cluster)
+    let terms = (proxy.cluster)
         .group_that(&change.group, |terms| {
             let lite = terms.bound_to(&change.group, &change.topic)?;
             lite.check_quota(&change).map(|()| lite.clone())
         })
         .await?;
     if change.action == LiteAction::PartialAdd {
-        let mut rate = gateway.subscribers.rate.lock();
+        let mut rate = proxy.subscribers.rate.lock();
         rate.admit(now, limits.lite_subscription_rate_max)?;
     }
     let owner = Owner {
         client: change.client_id.clone(),
         group: change.group.clone(),
     };
-    let subscriber = gateway.subscribers.get(&owner, &terms, now);
-    gateway
+    let subscriber = proxy.subscribers.get(&owner, &terms, now);
+    proxy
         .subscribe(&context.caller, &subscriber, change)
         .await?;
     Ok(SyncLiteSubscriptionResponse {
@@ -166,7 +166,7 @@ pub(super) async fn sync(
     })
 }
 
-impl Gateway {
+impl Proxy {
     /// Makes a change at every readable broker. A group without a master gets it from the copy later.
     async fn subscribe(
         &self,

@@ -1,4 +1,4 @@
-//! Clients of the gateway at the brokers: who is connected, and what brokers ask of them.
+//! Clients of the proxy at the brokers: who is connected, and what brokers ask of them.
 //!
 //! **Invariant:** a broker knows a client by its connection, so each client has connections of its
 //! own to the masters of its topics; they end with the client. At most `registered_max` clients have
@@ -21,7 +21,7 @@ use crate::proto::v2::{
     Message, PrintThreadStackTraceCommand, RecoverOrphanedTransactionCommand, Resource,
     TelemetryCommand, VerifyMessageCommand,
 };
-use crate::rpc::Gateway;
+use crate::rpc::Proxy;
 use crate::rules::incoming::{self, Popped};
 use crate::rules::namespace::{self, Named as _};
 use crate::rules::permission::Permission;
@@ -79,11 +79,11 @@ pub(super) fn telling(command: Told) -> TelemetryCommand {
     }
 }
 
-impl Gateway {
+impl Proxy {
     /// Tells the masters of a client's topics that it is there.
     pub(crate) fn register(self: &Arc<Self>, client: &str) {
-        let (gateway, client) = (Arc::clone(self), client.to_owned());
-        self.tasks.spawn(async move { gateway.beat(&client).await });
+        let (proxy, client) = (Arc::clone(self), client.to_owned());
+        self.tasks.spawn(async move { proxy.beat(&client).await });
     }
 
     /// One heartbeat of a client.
@@ -143,7 +143,7 @@ impl Gateway {
         let share = self.registered_shares.take(user, limit, 1).ok()?;
         let seat = Arc::clone(&self.registered).try_acquire_owned().ok()?;
         let peer = Asked {
-            gateway: Arc::downgrade(self),
+            proxy: Arc::downgrade(self),
             client: client.to_owned(),
         };
         let line = Line {
@@ -323,16 +323,16 @@ fn gone() -> Command {
 
 /// A client, asked by a broker over its own connection.
 struct Asked {
-    /// The gateway owns the connection, not the other way round.
-    gateway: Weak<Gateway>,
+    /// The proxy owns the connection, not the other way round.
+    proxy: Weak<Proxy>,
     client: String,
 }
 
 impl Peer for Asked {
     fn asked(&self, question: Command) -> Reply {
-        let (gateway, client) = (self.gateway.upgrade(), self.client.clone());
+        let (proxy, client) = (self.proxy.upgrade(), self.client.clone());
         Box::pin(async move {
-            let gateway = gateway?;
+            let proxy = proxy?;
             tracing::debug!(
                 client,
                 code = question.code,
@@ -340,22 +340,19 @@ impl Peer for Asked {
             );
             match question.code {
                 request_code::GET_CONSUMER_RUNNING_INFO => {
-                    Some(gateway.running(&client, &question).await)
+                    Some(proxy.running(&client, &question).await)
                 }
                 request_code::CONSUME_MESSAGE_DIRECTLY => {
-                    Some(gateway.verify(&client, &question).await)
+                    Some(proxy.verify(&client, &question).await)
                 }
                 request_code::CHECK_TRANSACTION_STATE => {
-                    if gateway
-                        .may_see(&client, &question, Permission::Publish)
-                        .await
-                    {
-                        gateway.check_transaction(&client, &question);
+                    if proxy.may_see(&client, &question, Permission::Publish).await {
+                        proxy.check_transaction(&client, &question);
                     }
                     None
                 }
                 request_code::NOTIFY_UNSUBSCRIBE_LITE => {
-                    gateway.displaced(&client, &question);
+                    proxy.displaced(&client, &question);
                     None
                 }
                 // Members share by popping: nobody needs to know who else is there.

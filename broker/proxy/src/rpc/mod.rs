@@ -53,7 +53,7 @@ pub(crate) use sessions::Sessions;
 
 /// What all calls share.
 #[derive(Debug)]
-pub(crate) struct Gateway {
+pub(crate) struct Proxy {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) access: Access,
     pub(crate) options: Options,
@@ -64,7 +64,7 @@ pub(crate) struct Gateway {
     pub(crate) tasks: Tasks,
     pub(crate) metrics: Metrics,
     pub(crate) seats: Seats,
-    /// True once the gateway is to end.
+    /// True once the proxy is to end.
     pub(crate) stopping: watch::Sender<bool>,
     /// Rings when a broker is not asked any more about handles that are renewed.
     pub(crate) renewed: Notify,
@@ -95,7 +95,7 @@ impl std::fmt::Debug for dyn Clocks {
     }
 }
 
-impl Gateway {
+impl Proxy {
     pub(crate) fn new(cluster: Cluster, options: Options, clock: Arc<dyn Clocks>) -> Self {
         let limits = &options.limits;
         let cluster = Arc::new(cluster);
@@ -221,9 +221,9 @@ fn no_seat() -> Refusal {
     )
 }
 
-/// The service of one gateway.
+/// The service of one proxy.
 #[derive(Clone, Debug)]
-pub(crate) struct Rpc(pub(crate) Arc<Gateway>);
+pub(crate) struct Rpc(pub(crate) Arc<Proxy>);
 
 impl Rpc {
     /// Admits a call, has it done, and puts its outcome into the answer.
@@ -231,18 +231,18 @@ impl Rpc {
         &self,
         call: &'static str,
         mut request: Request<I>,
-        work: impl FnOnce(Arc<Gateway>, Context, I) -> W,
+        work: impl FnOnce(Arc<Proxy>, Context, I) -> W,
     ) -> Result<Response<O>, tonic::Status>
     where
         I: Protected + Named,
         O: Outcome,
         W: Future<Output = Result<O, Refusal>>,
     {
-        let gateway = &self.0;
-        let outcome = match gateway.requests.try_acquire() {
+        let proxy = &self.0;
+        let outcome = match proxy.requests.try_acquire() {
             Err(_) => Err(no_seat()),
-            Ok(_seat) => match Context::admit(gateway, call, &mut request).await {
-                Ok(context) => work(Arc::clone(gateway), context, request.into_inner()).await,
+            Ok(_seat) => match Context::admit(proxy, call, &mut request).await {
+                Ok(context) => work(Arc::clone(proxy), context, request.into_inner()).await,
                 Err(refusal) => Err(refusal),
             },
         };
@@ -250,7 +250,7 @@ impl Rpc {
             tracing::debug!(call, code = ?refusal.code, reason = refusal.message, "refused");
             O::default().with_status(refusal.status())
         });
-        gateway.metrics.count(call, answer.code());
+        proxy.metrics.count(call, answer.code());
         Ok(Response::new(answer))
     }
 }

@@ -10,13 +10,13 @@ use rmq_types::system::in_namespace;
 
 use crate::access::Claim;
 use crate::proto::v2::{Code, Resource, Settings, settings::PubSub};
-use crate::rpc::Gateway;
+use crate::rpc::Proxy;
 use crate::rules::namespace::Named;
 use crate::rules::refusal::Refusal;
 use crate::rules::settings::TOPICS_MAX;
 use crate::rules::validate::{self, full_name};
 
-impl Gateway {
+impl Proxy {
     /// Resolves the names of a request from `client`, and returns the namespace that it came with.
     pub(super) async fn resolve(
         &self,

@@ -1,6 +1,6 @@
-//! QueryRoute and QueryAssignment: where a topic is, seen through the gateway.
+//! QueryRoute and QueryAssignment: where a topic is, seen through the proxy.
 //!
-//! **Invariant:** every broker is told with the endpoints at which the client reached the gateway,
+//! **Invariant:** every broker is told with the endpoints at which the client reached the proxy,
 //! so that port forwarding and load balancers in between work.
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::proto::v2::{
     Code, Endpoints, QueryAssignmentRequest, QueryAssignmentResponse, QueryRouteRequest,
     QueryRouteResponse,
 };
-use crate::rpc::{Context, Gateway};
+use crate::rpc::{Context, Proxy};
 use crate::rules::refusal::{self, Refusal};
 use crate::rules::validate;
 
@@ -19,14 +19,14 @@ fn endpoints(told: Option<Endpoints>) -> Result<Endpoints, Refusal> {
 }
 
 pub(super) async fn route(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     request: QueryRouteRequest,
 ) -> Result<QueryRouteResponse, Refusal> {
     let topic = validate::topic(request.topic.as_ref())?;
     let endpoints = endpoints(request.endpoints)?;
-    let route = gateway.cluster.route(&topic).await?;
-    let kind = gateway.cluster.kind(&topic, &route).await?;
+    let route = proxy.cluster.route(&topic).await?;
+    let kind = proxy.cluster.kind(&topic, &route).await?;
     let named = context.as_named(request.topic);
     Ok(QueryRouteResponse {
         status: Some(refusal::ok()),
@@ -35,15 +35,15 @@ pub(super) async fn route(
 }
 
 pub(super) async fn assignment(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     request: QueryAssignmentRequest,
 ) -> Result<QueryAssignmentResponse, Refusal> {
     let topic = validate::topic(request.topic.as_ref())?;
     let group = validate::group(request.group.as_ref())?;
     let endpoints = endpoints(request.endpoints)?;
-    let route = gateway.cluster.route(&topic).await?;
-    let terms = gateway.cluster.group(&group).await?;
+    let route = proxy.cluster.route(&topic).await?;
+    let terms = proxy.cluster.group(&group).await?;
     let named = context.as_named(request.topic);
     let assignments = match terms.lite {
         Some(_) => route.lite_assignments(&named, &endpoints),

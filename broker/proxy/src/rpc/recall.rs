@@ -11,20 +11,20 @@ use rmq_protocol::timer::RecallHandle;
 
 use crate::backend::{REQUEST_TIMEOUT, request};
 use crate::proto::v2::{Code, MessageType, RecallMessageRequest, RecallMessageResponse};
-use crate::rpc::{Context, Gateway};
+use crate::rpc::{Context, Proxy};
 use crate::rules::refusal::{self, Refusal};
 use crate::rules::validate;
 
 pub(super) async fn recall(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     asked: RecallMessageRequest,
 ) -> Result<RecallMessageResponse, Refusal> {
     let topic = validate::topic(asked.topic.as_ref())?;
     let handle = RecallHandle::decode(&asked.recall_handle)
         .map_err(|error| Refusal::new(Code::BadRequest, error.to_string()))?;
-    let cluster = &gateway.cluster;
-    if gateway.options.check_message_type {
+    let cluster = &proxy.cluster;
+    if proxy.options.check_message_type {
         let route = cluster.route(&topic).await?;
         cluster
             .kind(&topic, &route)

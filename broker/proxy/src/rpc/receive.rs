@@ -25,7 +25,7 @@ use crate::backend::{REQUEST_TIMEOUT, fields, request};
 use crate::proto::v2::{
     ClientType, Code, FilterExpression, FilterType, ReceiveMessageRequest, Resource,
 };
-use crate::rpc::{Context, Gateway, Subscriber, no_seat};
+use crate::rpc::{Context, Proxy, Subscriber, no_seat};
 use crate::rules::attempts::Receiver;
 use crate::rules::handle::Handles;
 use crate::rules::incoming::{self, Popped};
@@ -89,38 +89,38 @@ impl Filter {
 }
 
 pub(super) async fn receive(
-    gateway: &Arc<Gateway>,
+    proxy: &Arc<Proxy>,
     request: Request<ReceiveMessageRequest>,
 ) -> Delivery {
-    let outcome = attempt(gateway, request).await;
+    let outcome = attempt(proxy, request).await;
     let code = outcome
         .as_ref()
         .map_or_else(|refusal| refusal.code, |_| Code::Ok);
-    gateway.metrics.count("ReceiveMessage", code.into());
-    outcome.unwrap_or_else(|refusal| Delivery::empty(gateway, refusal.status()))
+    proxy.metrics.count("ReceiveMessage", code.into());
+    outcome.unwrap_or_else(|refusal| Delivery::empty(proxy, refusal.status()))
 }
 
 async fn attempt(
-    gateway: &Arc<Gateway>,
+    proxy: &Arc<Proxy>,
     mut request: Request<ReceiveMessageRequest>,
 ) -> Result<Delivery, Refusal> {
-    let seat = Arc::clone(&gateway.receives)
+    let seat = Arc::clone(&proxy.receives)
         .try_acquire_owned()
         .map_err(|_| no_seat())?;
-    if !gateway.deliveries.has_room() {
+    if !proxy.deliveries.has_room() {
         return Err(no_room());
     }
-    let mut context = Context::admit(gateway, "ReceiveMessage", &mut request).await?;
-    let limit = ("grpcReceivesMax", gateway.options.limits.receives_max);
-    let share = (gateway.receive_shares).take(context.caller.name(), limit, 1)?;
+    let mut context = Context::admit(proxy, "ReceiveMessage", &mut request).await?;
+    let limit = ("grpcReceivesMax", proxy.options.limits.receives_max);
+    let share = (proxy.receive_shares).take(context.caller.name(), limit, 1)?;
     let claim = context.claim.take();
     let needed = request.get_ref().permissions();
-    let plan = plan(gateway, context, request.into_inner()).await?;
-    let mut stopping = gateway.stopping.subscribe();
+    let plan = plan(proxy, context, request.into_inner()).await?;
+    let mut stopping = proxy.stopping.subscribe();
     let (sender, receiver) = oneshot::channel();
-    let _waiting = Waiting::begin(gateway);
-    let task = Arc::clone(gateway);
-    gateway.tasks.spawn(async move {
+    let _waiting = Waiting::begin(proxy);
+    let task = Arc::clone(proxy);
+    proxy.tasks.spawn(async move {
         let outcome = pop(&task, plan, seat).await;
         drop(share);
         // A delivery that nobody takes gives its messages back when it is dropped.
@@ -130,7 +130,7 @@ async fn attempt(
         outcome = receiver => {
             outcome.unwrap_or_else(|_| Err(Refusal::internal("the proxy is shutting down")))
         }
-        refusal = gateway.access.revoked(claim.as_ref(), &needed) => Err(refusal),
+        refusal = proxy.access.revoked(claim.as_ref(), &needed) => Err(refusal),
         _ = stopping.wait_for(|stop| *stop) => {
             Err(Refusal::new(Code::MessageNotFound, "the proxy is shutting down"))
         }
@@ -138,12 +138,12 @@ async fn attempt(
 }
 
 /// Counts a client that waits, until it goes away.
-struct Waiting<'g>(&'g Gateway);
+struct Waiting<'g>(&'g Proxy);
 
 impl<'g> Waiting<'g> {
-    fn begin(gateway: &'g Gateway) -> Self {
-        gateway.waiting.fetch_add(1, Ordering::Relaxed);
-        Self(gateway)
+    fn begin(proxy: &'g Proxy) -> Self {
+        proxy.waiting.fetch_add(1, Ordering::Relaxed);
+        Self(proxy)
     }
 }
 
@@ -154,7 +154,7 @@ impl Drop for Waiting<'_> {
 }
 
 async fn plan(
-    gateway: &Gateway,
+    proxy: &Proxy,
     context: Context,
     request: ReceiveMessageRequest,
 ) -> Result<Plan, Refusal> {
@@ -167,7 +167,7 @@ async fn plan(
             "the batch size must be at least 1",
         ));
     }
-    let session = gateway.sessions.seen(&context.client, gateway.steady());
+    let session = proxy.sessions.seen(&context.client, proxy.steady());
     // Nobody would notice that a client without settings is gone: what it has comes again by itself.
     let renew = request.auto_renew && session.is_some();
     let is_simple =
@@ -181,13 +181,13 @@ async fn plan(
         let asked = request.invisible_duration.as_ref();
         polling::of_receive(asked.and_then(polling::duration))?
     };
-    let route = gateway.cluster.route(&topic).await?;
+    let route = proxy.cluster.route(&topic).await?;
     let wanted = queue.broker.map(|broker| broker.name).unwrap_or_default();
     let Some((broker, addr)) = route.reader(&wanted) else {
         return Err(route.no_queue("readable"));
     };
     let mut plan = Plan {
-        terms: gateway.cluster.group(&group).await?,
+        terms: proxy.cluster.group(&group).await?,
         named: context.as_named(queue.topic),
         caller: context.caller,
         owner: Owner {
@@ -211,29 +211,25 @@ async fn plan(
         if !is_simple && route.has(&wanted) && route.master(&wanted).is_none() {
             return Err(Refusal::no_master());
         }
-        plan_lite(gateway, &mut plan)?;
+        plan_lite(proxy, &mut plan)?;
     }
     Ok(plan)
 }
 
-fn plan_lite(gateway: &Gateway, plan: &mut Plan) -> Result<(), Refusal> {
+fn plan_lite(proxy: &Proxy, plan: &mut Plan) -> Result<(), Refusal> {
     let terms = plan.terms.bound_to(&plan.owner.group, &plan.topic)?;
     if plan.filter.expression != "*" {
         let text = "lite consumers cannot filter messages; subscribe to single lite topics instead";
         return Err(Refusal::new(Code::Unsupported, text));
     }
-    let held = gateway.renewals().held(&plan.owner);
-    if held > gateway.options.limits.lite_renewed_max {
+    let held = proxy.renewals().held(&plan.owner);
+    if held > proxy.options.limits.lite_renewed_max {
         let text = format!(
             "this client holds {held} lite messages, more than maxLiteRenewNumPerChannel; acknowledge some first"
         );
         return Err(Refusal::new(Code::TooManyRequests, text));
     }
-    plan.subscriber = Some(
-        gateway
-            .subscribers
-            .get(&plan.owner, terms, gateway.steady()),
-    );
+    plan.subscriber = Some(proxy.subscribers.get(&plan.owner, terms, proxy.steady()));
     if plan.renew {
         plan.invisible = polling::LITE_INVISIBLE;
     }
@@ -276,7 +272,7 @@ fn command(plan: &Plan, can_resubscribe: bool) -> Command {
 
 /// Asks the broker. An ordered pop repeats the attempt before it if that one failed.
 async fn exchange(
-    gateway: &Gateway,
+    proxy: &Proxy,
     plan: &mut Plan,
     can_resubscribe: bool,
 ) -> Result<Command, CallError> {
@@ -288,13 +284,13 @@ async fn exchange(
             queue: plan.queue,
         };
         let asked = plan.attempt_id.take();
-        let attempt = gateway.attempts().begin(&receiver, asked, gateway.steady());
+        let attempt = proxy.attempts().begin(&receiver, asked, proxy.steady());
         plan.attempt_id = Some(attempt.id.clone());
         (receiver, attempt)
     });
     let cmd = plan.caller.restrict(command(plan, can_resubscribe));
     let within = plan.wait + REQUEST_TIMEOUT;
-    let answer = gateway.cluster.exchange(&plan.addr, cmd, within).await;
+    let answer = proxy.cluster.exchange(&plan.addr, cmd, within).await;
     if let Some((receiver, attempt)) = ordered {
         let is_served = answer.as_ref().is_ok_and(|it| {
             matches!(
@@ -302,31 +298,31 @@ async fn exchange(
                 response_code::SUCCESS | response_code::POLLING_TIMEOUT
             )
         });
-        gateway.attempts().end(&receiver, &attempt, !is_served);
+        proxy.attempts().end(&receiver, &attempt, !is_served);
     }
     answer
 }
 
 async fn pop(
-    gateway: &Arc<Gateway>,
+    proxy: &Arc<Proxy>,
     mut plan: Plan,
     seat: OwnedSemaphorePermit,
 ) -> Result<Delivery, Refusal> {
-    let began = gateway.steady();
-    let mut answer = exchange(gateway, &mut plan, true).await;
+    let began = proxy.steady();
+    let mut answer = exchange(proxy, &mut plan, true).await;
     if let Some(subscriber) = &plan.subscriber
         && answer
             .as_ref()
             .is_ok_and(|it| it.code == response_code::SUBSCRIPTION_NOT_EXIST)
     {
-        gateway
+        proxy
             .resubscribe(&plan.caller, subscriber, &plan.addr)
             .await?;
-        let passed = Duration::from_millis(gateway.steady().since(began));
+        let passed = Duration::from_millis(proxy.steady().since(began));
         plan.wait = plan.wait.saturating_sub(passed);
-        answer = exchange(gateway, &mut plan, false).await;
+        answer = exchange(proxy, &mut plan, false).await;
     }
-    gateway.cluster.heard(&plan.topic, &answer);
+    proxy.cluster.heard(&plan.topic, &answer);
     let answer = answer.map_err(|error| Refusal::of_call(&error))?;
     match answer.code {
         response_code::SUCCESS => {}
@@ -339,20 +335,20 @@ async fn pop(
         }
         code => return Err(Refusal::of_answer(code, answer.remark.as_deref())),
     }
-    let parcels = sorted(gateway, &plan, &answer)?;
+    let parcels = sorted(proxy, &plan, &answer)?;
     if parcels.is_empty() {
         return Err(nothing());
     }
     // Many receives may have begun to wait while there was room.
-    if !gateway.deliveries.has_room() {
-        gateway.give_back(plan.owner, parcels);
+    if !proxy.deliveries.has_room() {
+        proxy.give_back(plan.owner, parcels);
         return Err(no_room());
     }
     if plan.renew {
-        keep(gateway, &plan, &parcels);
+        keep(proxy, &plan, &parcels);
     }
     let owner = plan.owner;
-    Ok(Delivery::of(gateway, refusal::ok(), owner, parcels, seat))
+    Ok(Delivery::of(proxy, refusal::ok(), owner, parcels, seat))
 }
 
 fn no_room() -> Refusal {
@@ -365,25 +361,25 @@ fn nothing() -> Refusal {
 }
 
 /// The messages of an answer that are for the client; the others go their way.
-fn sorted(gateway: &Arc<Gateway>, plan: &Plan, answer: &Command) -> Result<Vec<Parcel>, Refusal> {
+fn sorted(proxy: &Arc<Proxy>, plan: &Plan, answer: &Command) -> Result<Vec<Parcel>, Refusal> {
     if plan.subscriber.is_some() {
         let header: PopLiteMessageResponse<'_> = fields(answer)?;
         let mut counts = lite::counts(&header);
-        return parcels(gateway, plan, answer, header.invisible_time, |record| {
+        return parcels(proxy, plan, answer, header.invisible_time, |record| {
             let handle = lite::locate(record, &header, &plan.broker)?;
             Ok((handle, counts.next().unwrap_or(0)))
         });
     }
     let header: PopMessageResponse<'_> = fields(answer)?;
     let handles = Handles::new(&header, &plan.broker)?;
-    parcels(gateway, plan, answer, header.invisible_time, |record| {
+    parcels(proxy, plan, answer, header.invisible_time, |record| {
         Ok((handles.of(record)?, handles.consumed(record)))
     })
 }
 
 /// `describe` gives the handle of each record, and how often it was consumed before.
 fn parcels(
-    gateway: &Arc<Gateway>,
+    proxy: &Arc<Proxy>,
     plan: &Plan,
     answer: &Command,
     invisible_millis: i64,
@@ -408,12 +404,12 @@ fn parcels(
         rest = rest.get(length..).unwrap_or_default();
         let (handle, consumed) = describe(&mut record)?;
         if !plan.filter.wants(&record) {
-            gateway.ack_unwanted(&plan.owner, &plan.topic, handle);
+            proxy.ack_unwanted(&plan.owner, &plan.topic, handle);
             continue;
         }
         if consumed >= plan.terms.max_attempts {
             let id = incoming::message_id(&record);
-            gateway.bury(&plan.owner, &plan.topic, handle, id);
+            proxy.bury(&plan.owner, &plan.topic, handle, id);
             continue;
         }
         let popped = Popped {
@@ -432,10 +428,10 @@ fn parcels(
     Ok(parcels)
 }
 
-fn keep(gateway: &Gateway, plan: &Plan, parcels: &[Parcel]) {
-    let now = gateway.now();
+fn keep(proxy: &Proxy, plan: &Plan, parcels: &[Parcel]) {
+    let now = proxy.now();
     let visible_at = now.plus_millis(i64::try_from(plan.invisible.as_millis()).unwrap_or(i64::MAX));
-    let mut table = gateway.renewals();
+    let mut table = proxy.renewals();
     for parcel in parcels {
         let system = parcel.message.system_properties.as_ref();
         let attempt = system.and_then(|system| system.delivery_attempt);
@@ -446,7 +442,7 @@ fn keep(gateway: &Gateway, plan: &Plan, parcels: &[Parcel]) {
             consumed: attempt.unwrap_or(1) - 1,
         };
         if !table.keep(plan.caller.name(), &plan.owner, kept, now) {
-            gateway.metrics.not_kept.fetch_add(1, Ordering::Relaxed);
+            proxy.metrics.not_kept.fetch_add(1, Ordering::Relaxed);
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::backend::fields;
 use crate::proto::v2::{
     Code, MessageType, SendMessageRequest, SendMessageResponse, SendResultEntry, Status,
 };
-use crate::rpc::{Context, Gateway};
+use crate::rpc::{Context, Proxy};
 use crate::rules::outgoing::{Batch, Bounds};
 use crate::rules::refusal::{self, Refusal};
 use crate::rules::route::{Place, Route};
@@ -40,20 +40,20 @@ struct Sent {
 }
 
 pub(super) async fn send(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     asked: SendMessageRequest,
 ) -> Result<SendMessageResponse, Refusal> {
     let bounds = Bounds {
-        body_bytes_max: gateway.options.limits.body_bytes_max,
-        delay_millis_max: gateway.options.limits.delay_millis_max,
-        lite_topic_bytes_max: gateway.options.limits.lite_topic_bytes_max,
-        now: gateway.now(),
+        body_bytes_max: proxy.options.limits.body_bytes_max,
+        delay_millis_max: proxy.options.limits.delay_millis_max,
+        lite_topic_bytes_max: proxy.options.limits.lite_topic_bytes_max,
+        now: proxy.now(),
     };
     let batch = Batch::new(asked.messages, bounds)?;
-    let mut route = gateway.cluster.route(&batch.topic).await?;
-    if gateway.options.check_message_type {
-        let kind = gateway.cluster.kind(&batch.topic, &route).await?;
+    let mut route = proxy.cluster.route(&batch.topic).await?;
+    if proxy.options.check_message_type {
+        let kind = proxy.cluster.kind(&batch.topic, &route).await?;
         for message in &batch.messages {
             kind.check(&batch.topic, message.kind)?;
         }
@@ -72,7 +72,7 @@ pub(super) async fn send(
     let mut within = context.within(WITHIN);
     let mut avoided = None;
     loop {
-        let place = place(&gateway, &route, group.as_deref(), avoided.as_deref())?;
+        let place = place(&proxy, &route, group.as_deref(), avoided.as_deref())?;
         header.queue_id = place.queue;
         header.broker_name = Some(place.broker.to_owned().into());
         let mut cmd = cmd.clone().with_header(&header);
@@ -80,13 +80,13 @@ pub(super) async fn send(
             cmd = cmd.with_ext(order::STAMP, version.to_string());
         }
         let cmd = context.caller.restrict(cmd);
-        let answer = gateway.cluster.exchange(place.addr, cmd, within).await;
-        gateway.cluster.heard(&sent.topic, &answer);
+        let answer = proxy.cluster.exchange(place.addr, cmd, within).await;
+        proxy.cluster.heard(&sent.topic, &answer);
         match answer {
             Ok(answer) if is_for_other_list(&answer) && within > 4 * REROUTE => {
                 let deadline = *deadline.get_or_insert_with(|| Instant::now() + within);
                 tokio::time::sleep(REROUTE).await;
-                route = gateway.cluster.route(&sent.topic).await?;
+                route = proxy.cluster.route(&sent.topic).await?;
                 within = deadline.saturating_duration_since(Instant::now());
             }
             Ok(answer) => return stored(sent, place.broker, &answer),
@@ -106,14 +106,14 @@ fn is_for_other_list(answer: &Command) -> bool {
 }
 
 fn place<'r>(
-    gateway: &Gateway,
+    proxy: &Proxy,
     route: &'r Route,
     group: Option<&str>,
     avoided: Option<&str>,
 ) -> Result<Place<'r>, Refusal> {
     let place = match group {
         Some(group) => route.of_group(group),
-        None => route.in_turn(gateway.turn.fetch_add(1, Ordering::Relaxed), avoided),
+        None => route.in_turn(proxy.turn.fetch_add(1, Ordering::Relaxed), avoided),
     };
     place.ok_or_else(|| route.no_queue("writable"))
 }

@@ -33,7 +33,7 @@ pub(crate) type Sender = mpsc::Sender<Result<TelemetryCommand, tonic::Status>>;
 /// A client's open stream of telemetry.
 #[derive(Clone, Debug)]
 pub(crate) struct Channel {
-    /// Its number, unique in this gateway.
+    /// Its number, unique in this proxy.
     pub(crate) id: u64,
     /// Who opened it, if authentication is enforced.
     pub(crate) user: Option<String>,

@@ -18,7 +18,7 @@ use crate::proto::v2::{
 };
 use crate::rpc::members::telling;
 use crate::rpc::sessions::Channel;
-use crate::rpc::{Context, Gateway, no_seat};
+use crate::rpc::{Context, Proxy, no_seat};
 use crate::rules::permission::{Permission, Protected as _};
 use crate::rules::refusal::{self, Refusal};
 use crate::rules::renewal::Owner;
@@ -30,28 +30,28 @@ const QUEUE: usize = 16;
 
 /// Opens a stream.
 pub(super) async fn open(
-    gateway: &Arc<Gateway>,
+    proxy: &Arc<Proxy>,
     request: Request<Streaming<TelemetryCommand>>,
 ) -> Result<ReceiverStream<Result<TelemetryCommand, tonic::Status>>, tonic::Status> {
-    let seat = Arc::clone(&gateway.telemetries)
+    let seat = Arc::clone(&proxy.telemetries)
         .try_acquire_owned()
         .map_err(|_| ended(&no_seat()))?;
     // Opening needs only a user. Permissions are checked whenever settings arrive.
     let (headers, extensions, inbound) = request.into_parts();
     let mut opening = Request::from_parts(headers, extensions, Settings::default());
-    let context = Context::admit(gateway, "Telemetry", &mut opening).await;
+    let context = Context::admit(proxy, "Telemetry", &mut opening).await;
     let context = context.map_err(|refusal| ended(&refusal))?;
-    let limit = ("grpcClientsMax", gateway.options.limits.clients_max);
-    let share = (gateway.telemetry_shares).take(context.caller.name(), limit, 1);
+    let limit = ("grpcClientsMax", proxy.options.limits.clients_max);
+    let share = (proxy.telemetry_shares).take(context.caller.name(), limit, 1);
     let (sender, receiver) = mpsc::channel(QUEUE);
     let stream = Telemetry {
-        gateway: Arc::clone(gateway),
+        proxy: Arc::clone(proxy),
         client: context.client,
         language: context.language,
         channel: Channel {
             claim: context.claim,
             user: context.caller.name().map(str::to_owned),
-            id: gateway.channels.fetch_add(1, Ordering::Relaxed),
+            id: proxy.channels.fetch_add(1, Ordering::Relaxed),
             sender,
             end: Arc::default(),
         },
@@ -59,7 +59,7 @@ pub(super) async fn open(
         needed: None,
         _seats: [share.map_err(|refusal| ended(&refusal))?, seat],
     };
-    gateway.tasks.spawn(stream.run(inbound));
+    proxy.tasks.spawn(stream.run(inbound));
     Ok(ReceiverStream::new(receiver))
 }
 
@@ -76,7 +76,7 @@ fn ended(refusal: &Refusal) -> tonic::Status {
 }
 
 struct Telemetry {
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     client: String,
     language: Language,
     channel: Channel,
@@ -89,7 +89,7 @@ struct Telemetry {
 
 impl Telemetry {
     async fn run(mut self, mut inbound: Streaming<TelemetryCommand>) {
-        let mut stopping = self.gateway.stopping.subscribe();
+        let mut stopping = self.proxy.stopping.subscribe();
         let mut revoked = Box::pin(self.revoked(Vec::new()));
         loop {
             let command = tokio::select! {
@@ -111,7 +111,7 @@ impl Telemetry {
             if let Some(needed) = self.needed.take() {
                 revoked = Box::pin(self.revoked(needed));
             }
-            self.gateway.metrics.count("Telemetry", code_of(&taken));
+            self.proxy.metrics.count("Telemetry", code_of(&taken));
             let sent = match taken {
                 Ok(None) => true,
                 Ok(Some(answer)) => self.channel.sender.try_send(Ok(answer)).is_ok(),
@@ -126,19 +126,19 @@ impl Telemetry {
             }
         }
         if self.told {
-            let now = self.gateway.steady();
-            let sessions = &self.gateway.sessions;
+            let now = self.proxy.steady();
+            let sessions = &self.proxy.sessions;
             sessions.stream_ended(&self.client, self.channel.id, now);
         }
     }
 
     /// Completes when the stream's user has lost its access, or one of these permissions.
     fn revoked(&self, needed: Vec<Permission>) -> impl Future<Output = Refusal> + use<> {
-        let (gateway, claim) = (Arc::clone(&self.gateway), self.channel.claim.clone());
-        async move { gateway.access.revoked(claim.as_ref(), &needed).await }
+        let (proxy, claim) = (Arc::clone(&self.proxy), self.channel.claim.clone());
+        async move { proxy.access.revoked(claim.as_ref(), &needed).await }
     }
 
-    /// Sends the client to another gateway, behind the same address, before this one ends.
+    /// Sends the client to another proxy, behind the same address, before this one ends.
     fn part(&self) {
         let command = ReconnectEndpointsCommand {
             nonce: self.channel.id.to_string(),
@@ -162,9 +162,7 @@ impl Telemetry {
                 "the client must send its settings before any other telemetry command",
             )),
             answer => {
-                self.gateway
-                    .sessions
-                    .seen(&self.client, self.gateway.steady());
+                self.proxy.sessions.seen(&self.client, self.proxy.steady());
                 let nonce = match &answer {
                     Some(Command::ThreadStackTrace(it)) => it.nonce.clone(),
                     Some(Command::VerifyMessageResult(it)) => it.nonce.clone(),
@@ -177,7 +175,7 @@ impl Telemetry {
                     status: command.status,
                     command: answer,
                 };
-                let questions = &self.gateway.questions;
+                let questions = &self.proxy.questions;
                 questions.answered(&self.client, &nonce, told);
                 Ok(None)
             }
@@ -186,19 +184,19 @@ impl Telemetry {
 
     async fn settings(&mut self, as_sent: Settings) -> Result<Settings, Refusal> {
         let (claim, mut told) = (self.channel.claim.as_ref(), as_sent.clone());
-        self.gateway.resolve(claim, &self.client, &mut told).await?;
-        self.gateway
+        self.proxy.resolve(claim, &self.client, &mut told).await?;
+        self.proxy
             .access
             .admit(self.channel.claim.as_ref(), &told)
             .await?;
         let role = settings::check(&told)?;
         let merged = match &role {
             Role::Producer(_) => {
-                settings::for_producer(as_sent, self.gateway.options.limits.body_bytes_max)
+                settings::for_producer(as_sent, self.proxy.options.limits.body_bytes_max)
             }
             Role::Consumer { group, .. } => {
-                let name_bytes_max = self.gateway.options.limits.lite_topic_bytes_max;
-                let merged = self.gateway.cluster.group_that(group, |terms| {
+                let name_bytes_max = self.proxy.options.limits.lite_topic_bytes_max;
+                let merged = self.proxy.cluster.group_that(group, |terms| {
                     terms.check_consumer(group, &told)?;
                     Ok(settings::for_consumer(
                         as_sent.clone(),
@@ -209,13 +207,13 @@ impl Telemetry {
                 merged.await?
             }
         };
-        let now = (self.gateway.now(), self.gateway.steady());
-        let sessions = &self.gateway.sessions;
+        let now = (self.proxy.now(), self.proxy.steady());
+        let sessions = &self.proxy.sessions;
         self.needed = Some(told.permissions());
         let told = (told, self.language);
         sessions.told(&self.client, told, &self.channel, now)?;
         self.told = true;
-        self.gateway.register(&self.client);
+        self.proxy.register(&self.client);
         Ok(merged)
     }
 }
@@ -232,12 +230,12 @@ fn unrecognized(text: &str) -> Refusal {
 }
 
 pub(super) async fn heartbeat(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     request: HeartbeatRequest,
 ) -> Result<HeartbeatResponse, Refusal> {
     // First of all: a client lives also when its heartbeat is refused.
-    let known = gateway.sessions.seen(&context.client, gateway.steady());
+    let known = proxy.sessions.seen(&context.client, proxy.steady());
     match request.client_type() {
         ClientType::Producer => {}
         ClientType::PushConsumer
@@ -259,7 +257,7 @@ pub(super) async fn heartbeat(
 }
 
 pub(super) async fn terminate(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     request: NotifyClientTerminationRequest,
 ) -> Result<NotifyClientTerminationResponse, Refusal> {
@@ -269,20 +267,20 @@ pub(super) async fn terminate(
             group: validate::group(request.group.as_ref())?,
         };
         // Without a session here, only the group tells whether this was a lite consumer.
-        let known = gateway.sessions.get(&owner.client);
+        let known = proxy.sessions.get(&owner.client);
         if known.is_none_or(|it| settings::is_lite(it.settings.client_type())) {
-            let (task, caller) = (Arc::clone(&gateway), context.caller);
-            gateway.tasks.spawn(async move {
+            let (task, caller) = (Arc::clone(&proxy), context.caller);
+            proxy.tasks.spawn(async move {
                 if let Err(refusal) = task.unsubscribe(&caller, &owner).await {
                     tracing::debug!(client = owner.client, %refusal, "cannot remove lite subscriptions");
                 }
             });
         }
     }
-    if !gateway.sessions.leave(&context.client) {
+    if !proxy.sessions.leave(&context.client) {
         return Err(unrecognized("the client has not sent its settings"));
     }
-    gateway.release(&context.client);
+    proxy.release(&context.client);
     Ok(NotifyClientTerminationResponse {
         status: Some(refusal::ok()),
     })

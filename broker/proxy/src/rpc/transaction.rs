@@ -11,13 +11,13 @@ use crate::backend;
 use crate::proto::v2::{
     Code, EndTransactionRequest, EndTransactionResponse, TransactionResolution, TransactionSource,
 };
-use crate::rpc::{Context, Gateway};
+use crate::rpc::{Context, Proxy};
 use crate::rules::refusal::{self, Refusal};
 use crate::rules::transactions::Half;
 use crate::rules::validate;
 
 pub(super) async fn end(
-    gateway: Arc<Gateway>,
+    proxy: Arc<Proxy>,
     context: Context,
     request: EndTransactionRequest,
 ) -> Result<EndTransactionResponse, Refusal> {
@@ -47,8 +47,8 @@ pub(super) async fn end(
     };
     let cmd = backend::request(request_code::END_TRANSACTION, &header);
     let cmd = context.caller.restrict(cmd);
-    let addr = gateway.cluster.master(&topic, half.broker).await?;
-    let response = gateway.cluster.ask_of(&topic, &addr, cmd).await;
+    let addr = proxy.cluster.master(&topic, half.broker).await?;
+    let response = proxy.cluster.ask_of(&topic, &addr, cmd).await;
     response.map_err(recognise_unknown)?;
     Ok(ended)
 }

@@ -1,4 +1,4 @@
-//! A client of the gateway as brokers are told of it, and what it says to their questions.
+//! A client of the proxy as brokers are told of it, and what it says to their questions.
 //!
 //! **Invariant:** a producer has no group of its own: each of its topics stands for one, as with the
 //! Java proxy, so that a broker finds it when it asks about a half message. What a client did not

@@ -1,4 +1,4 @@
-//! What a gateway decides, without a machine: values in, values out.
+//! What a proxy decides, without a machine: values in, values out.
 //!
 //! **Invariant:** no clock, socket, task or randomness; time and facts are arguments. The shells are
 //! `backend` (asks brokers) and `rpc` (answers clients).

@@ -1,4 +1,4 @@
-//! Popped messages that the gateway keeps invisible while their push consumer works.
+//! Popped messages that the proxy keeps invisible while their push consumer works.
 //!
 //! **Invariant:** a message has one handle that counts: the first one given to the client stands for
 //! the newest. While a broker is asked about a message its handle is nobody's (it may be about to be
@@ -275,7 +275,7 @@ impl Renewals {
         }
     }
 
-    /// The messages whose newest handle only this gateway has, or is about to get: the owner, the topic and
+    /// The messages whose newest handle only this proxy has, or is about to get: the owner, the topic and
     /// the client's handle of each.
     pub(crate) fn renewed(&self) -> Vec<(Owner, String, String)> {
         let mut renewed = Vec::new();

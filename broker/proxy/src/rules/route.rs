@@ -1,4 +1,4 @@
-//! A topic's route as the gateway needs it: what clients are told, and where a request goes.
+//! A topic's route as the proxy needs it: what clients are told, and where a request goes.
 //!
 //! **Invariant:** only masters take requests; queue numbers of a route are bounded by
 //! [`limits::QUEUES_MAX`], whatever the NameServer says.
@@ -125,7 +125,7 @@ impl Route {
     }
 
     /// The queue of a message group: Guava's consistent hash of Java's string hash, so that Java
-    /// gateways beside this one choose the same. Unlike there, queues without a master count: otherwise
+    /// proxies beside this one choose the same. Unlike there, queues without a master count: otherwise
     /// a failover would move message groups, also those of other brokers, and spoil their order.
     pub(crate) fn of_group(&self, group: &str) -> Option<Place<'_>> {
         self.nth(shard::index(group, self.queues)?)
@@ -186,7 +186,7 @@ impl Route {
     }
 
     /// The queues that clients are told. `endpoints` are those at which the client reached us: every
-    /// broker is behind the gateway.
+    /// broker is behind the proxy.
     pub(crate) fn message_queues(
         &self,
         topic: &Resource,

@@ -1,6 +1,6 @@
-//! What a client and the gateway agree on (telemetry's settings).
+//! What a client and the proxy agree on (telemetry's settings).
 //!
-//! **Invariant:** the client's part is sent back as it came, the gateway's part is set whatever the
+//! **Invariant:** the client's part is sent back as it came, the proxy's part is set whatever the
 //! client wrote there. Sizes of what a client may tell are bounded.
 
 use std::time::Duration;
@@ -165,7 +165,7 @@ fn wire_millis(millis: i64) -> prost_types::Duration {
     wire(Duration::from_millis(u64::try_from(millis).unwrap_or(0)))
 }
 
-/// What a client's settings say to the gateway.
+/// What a client's settings say to the proxy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     /// Sends to these topics.

@@ -1,7 +1,7 @@
 //! How much of a connection is read before the calls that came with it may begin.
 //!
 //! **Invariant:** after [`TURN_BYTES`] nothing is given out until other tasks have had their turn. HTTP/2
-//! would take all that has come: then many calls go through client, gateway and broker as one lump, and each
+//! would take all that has come: then many calls go through client, proxy and broker as one lump, and each
 //! of the three rests while another works.
 
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! Clients of the gateway as brokers see them, and what brokers ask them.
+//! Clients of the proxy as brokers see them, and what brokers ask them.
 
 use crate::common::{Client, Stage, call, call_of, consumer, named, record};
 use rmq_protocol::body::{

@@ -1,4 +1,4 @@
-//! Receives, acknowledgements and renewals, seen by a client of the gateway.
+//! Receives, acknowledgements and renewals, seen by a client of the proxy.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use crate::common::{
 };
 use rmq_protocol::body::SubscriptionGroupConfig;
 use rmq_proxy::proto::v2::{self, Code, FilterExpression, FilterType};
-use rmq_proxy::{Clocks, Options, Proxy, RemotingPort, Upstream};
+use rmq_proxy::{Clocks, Options, ProxyServer, RemotingPort, Upstream};
 use rmq_testing::eventually;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -203,7 +203,7 @@ async fn messages_of_a_client_that_went_away_while_it_waited_are_given_back() {
         stage.proxy.probe().metrics(&mut text);
         text.contains(&format!("rocketmq_proxy_receives_waiting {waiting}\n"))
     };
-    // The gateway hears of it by its socket.
+    // The proxy hears of it by its socket.
     eventually("no receive waits", async || waits(0)).await;
     stage
         .fake
@@ -288,14 +288,14 @@ async fn messages_that_find_no_room_after_their_wait_are_given_back() {
 }
 
 #[tokio::test]
-async fn a_gateway_whose_clock_is_behind_the_brokers_gets_messages() {
+async fn a_proxy_whose_clock_is_behind_the_brokers_gets_messages() {
     let mut stage = Stage::new().await;
     stage.fake.set(|state| state.ahead = 600_000);
     one_message(&mut stage, false).await;
 }
 
 #[tokio::test]
-async fn a_handle_expires_by_the_brokers_clock_when_the_gateways_is_ahead() {
+async fn a_handle_expires_by_the_brokers_clock_when_the_proxy_is_ahead() {
     let mut stage = Stage::new().await;
     stage.fake.set(|state| state.ahead = -600_000);
     let handle = one_message(&mut stage, false).await.handle(0);
@@ -474,7 +474,7 @@ async fn acks_are_judged_one_by_one() {
 }
 
 #[tokio::test]
-async fn a_message_is_acknowledged_through_another_gateway_than_it_came_by() {
+async fn a_message_is_acknowledged_through_another_proxy_than_it_came_by() {
     let mut stage = Stage::new().await;
     let got = one_message(&mut stage, true).await;
     let (way, time): (Arc<dyn Upstream>, Arc<dyn Clocks>) = (stage.fake.clone(), stage.clock);
@@ -484,7 +484,7 @@ async fn a_message_is_acknowledged_through_another_gateway_than_it_came_by() {
         remoting: RemotingPort::Off,
         ..Options::default()
     };
-    let other = Proxy::start_with(options, time, way).await.unwrap();
+    let other = ProxyServer::start_with(options, time, way).await.unwrap();
     let mut client = connect(other.local_addr()).await;
     // The first one ends without a word.
     drop(stage.proxy);
@@ -573,7 +573,7 @@ async fn a_topic_that_the_first_name_server_does_not_know_is_asked_of_the_others
 }
 
 #[tokio::test]
-async fn a_handle_that_a_lost_gateway_renewed_is_refused_by_another_which_acks_the_redelivery() {
+async fn a_handle_that_a_lost_proxy_renewed_is_refused_by_another_which_acks_the_redelivery() {
     let mut lost = Stage::new().await;
     let _telemetry = introduced(&mut lost).await;
     let first = one_message(&mut lost, true).await;
@@ -645,7 +645,7 @@ async fn a_wall_clock_that_is_set_forward_ends_no_session_and_no_stream() {
     assert!(stream.message().await.unwrap().is_some());
     stage.fake.set(|state| state.ahead = -600_000);
     stage.clock.step(600_000);
-    // The renewal shows that the gateway has looked at all since.
+    // The renewal shows that the proxy has looked at all since.
     stage.fake.until(|state| !state.changed.is_empty()).await;
     assert_eq!(stage.fake.state().changed[0].invisible, 60_000);
     while stream.message().await.unwrap().is_some() {}

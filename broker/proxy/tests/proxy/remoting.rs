@@ -1,4 +1,4 @@
-//! Clients of the 4.x protocol, for whom the gateway is NameServer and broker.
+//! Clients of the 4.x protocol, for whom the proxy is NameServer and broker.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,7 +72,7 @@ fn send(broker: Option<&str>) -> Command {
 }
 
 #[tokio::test]
-async fn a_route_names_the_gateway_for_every_broker() {
+async fn a_route_names_the_proxy_for_every_broker() {
     let front = Front::new(&[("a", "h:1"), ("b", "h:2")]).await;
     let ask = |topic: &str| Command::request(req::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
     let answer = front.call(ask("t")).await;
@@ -106,7 +106,7 @@ async fn a_message_goes_to_the_broker_that_the_client_chose() {
 }
 
 #[tokio::test]
-async fn an_old_client_that_names_no_broker_can_use_a_gateway_before_one() {
+async fn an_old_client_that_names_no_broker_can_use_a_proxy_before_one() {
     let front = Front::new(&[("a", "h:1")]).await;
     assert_eq!(front.call(send(None)).await.code, resp::SUCCESS);
 }
@@ -228,7 +228,7 @@ async fn a_route_names_the_access_address_where_there_is_one() {
 }
 
 #[tokio::test]
-async fn bytes_that_one_client_has_waiting_make_the_gateway_busy_for_all_until_they_are_answered() {
+async fn bytes_that_one_client_has_waiting_make_the_proxy_busy_for_all_until_they_are_answered() {
     let stage = Stage::with(&[("a", "h:1")], |options| {
         options.remoting = RemotingPort::At(0);
         options.limits.remoting_bytes_max = 100_000;

@@ -1,4 +1,4 @@
-//! Sends, routes and what is refused, seen by a client of the gateway.
+//! Sends, routes and what is refused, seen by a client of the proxy.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Telemetry, heartbeats, health, reflection and the end of a gateway.
+//! Telemetry, heartbeats, health, reflection and the end of a proxy.
 
 use crate::common::{Client, Stage, call, connect, consumer, named, receive, received};
 use rmq_proxy::proto::v2::settings::PubSub;
@@ -227,7 +227,9 @@ async fn a_port_that_is_taken_is_named() {
         ..rmq_proxy::Options::default()
     };
     let clock = std::sync::Arc::new(rmq_types::SystemClock);
-    let error = rmq_proxy::Proxy::start(options, clock).await.unwrap_err();
+    let error = rmq_proxy::ProxyServer::start(options, clock)
+        .await
+        .unwrap_err();
     let addr = stage.proxy.local_addr().to_string();
     assert!(error.to_string().contains(&addr), "{error}");
 }
@@ -238,7 +240,7 @@ async fn a_client_of_http_1_is_sent_away_and_others_are_served() {
     let stage = Stage::new().await;
     let addr = stage.proxy.local_addr();
     let mut old = tokio::net::TcpStream::connect(addr).await.unwrap();
-    old.write_all(b"GET / HTTP/1.1\r\nHost: gateway\r\n\r\n")
+    old.write_all(b"GET / HTTP/1.1\r\nHost: proxy\r\n\r\n")
         .await
         .unwrap();
     let mut heard = Vec::new();

@@ -24,7 +24,7 @@ fn topic() -> Resource {
 }
 
 #[test]
-fn every_queue_of_every_broker_is_told_with_the_gateways_address() {
+fn every_queue_of_every_broker_is_told_with_the_address_of_the_proxy() {
     let endpoints = Endpoints::default();
     let told = route().message_queues(&topic(), TopicKind::parse(None), &endpoints);
     let shown: Vec<_> = told

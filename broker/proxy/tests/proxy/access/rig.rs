@@ -13,7 +13,7 @@ use rmq_net::tls::{PeerMode, TestCluster, Tls};
 use rmq_net::{Client, ClientOptions, IoThreads};
 use rmq_protocol::body::KvTable;
 use rmq_protocol::remoting::{Command, request_code as code};
-use rmq_proxy::{Options, Proxy, RemotingPort};
+use rmq_proxy::{Options, ProxyServer, RemotingPort};
 use rmq_testing::eventually;
 use rmq_types::SystemClock;
 use serde_json::json;
@@ -59,7 +59,7 @@ pub(crate) const SECURED: Setup = Setup {
 };
 
 pub(crate) struct Rig {
-    pub(crate) proxy: Proxy,
+    pub(crate) proxy: ProxyServer,
     pub(crate) brokers: Vec<Managed>,
     _name_server: NameServer,
     _io: IoThreads,
@@ -129,7 +129,7 @@ impl Rig {
         }
         let mut options = Options::read(&sources, u64::MAX).unwrap().config;
         options.remoting = RemotingPort::At(0);
-        let proxy = Box::pin(Proxy::start(options, Arc::new(SystemClock)))
+        let proxy = Box::pin(ProxyServer::start(options, Arc::new(SystemClock)))
             .await
             .unwrap();
         Self {

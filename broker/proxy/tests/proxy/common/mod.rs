@@ -1,5 +1,5 @@
-//! A cluster behind the gateway that exists only in memory, its state open to the test, and clients
-//! of the gateway.
+//! A cluster behind the proxy that exists only in memory, its state open to the test, and clients
+//! of the proxy.
 #![expect(clippy::unnecessary_wraps, reason = "the wire's fields are options")]
 
 mod client;
@@ -24,7 +24,7 @@ use rmq_protocol::message::Record;
 use rmq_protocol::order::{QueueList, STAMP};
 use rmq_protocol::remoting::{Command, request_code as req, response_code as resp};
 use rmq_proxy::proto::v2::{self, Code};
-use rmq_proxy::{Answer, Clocks, Options, Peer, Proxy, RemotingPort, Upstream};
+use rmq_proxy::{Answer, Clocks, Options, Peer, ProxyServer, RemotingPort, Upstream};
 use rmq_types::{Clock, Moment, Timestamp};
 use tokio::sync::watch;
 use tonic::transport::Channel;
@@ -130,7 +130,7 @@ pub(crate) struct State {
     /// Pops that found nothing return at once.
     pub no_wait: bool,
     pub pops_now: usize,
-    /// By how much the brokers' clock is ahead of the gateway's, in milliseconds.
+    /// By how much the brokers' clock is ahead of the proxy's, in milliseconds.
     pub ahead: i64,
     /// The brokers do not say what time it is, as Java's.
     pub no_time: bool,
@@ -539,9 +539,9 @@ pub(crate) fn record(offset: i64, properties: &str, body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// A gateway in front of a fake cluster.
+/// A proxy in front of a fake cluster.
 pub(crate) struct Stage {
-    pub proxy: Proxy,
+    pub proxy: ProxyServer,
     pub fake: Arc<Fake>,
     pub clock: Arc<TestClock>,
     pub client: Client,
@@ -571,7 +571,7 @@ impl Stage {
         };
         change(&mut options);
         let (way, time): (Arc<dyn Upstream>, Arc<dyn Clocks>) = (fake.clone(), clock.clone());
-        let proxy = Proxy::start_with(options, time, way).await.unwrap();
+        let proxy = ProxyServer::start_with(options, time, way).await.unwrap();
         let client = connect(proxy.local_addr()).await;
         Self {
             proxy,

@@ -112,6 +112,9 @@ pub(crate) async fn elect(
     election: Election,
 ) -> Result<Outcome, ProposeError> {
     let group = election.group.clone();
+    let cause = election
+        .cause
+        .map(|cause| cause.describe("the last master"));
     let result = core.node.propose(Command::ElectMaster(election)).await;
     let now = core.now();
     // A proposal whose fate is unknown ends with the leadership, and the detector with it.
@@ -124,7 +127,7 @@ pub(crate) async fn elect(
     });
     if let Ok(Outcome::Elected { view, unclean }) = &result {
         let master = view.master.as_ref().map(|master| master.broker.get());
-        tracing::info!(%group, epoch = %view.epoch, master, unclean, "master elected");
+        tracing::info!(%group, epoch = %view.epoch, master, unclean, cause, "master elected");
         let notify = core.node.state(|state| settings_of(state).notify);
         if notify {
             notice::tell_role(core, view, &alive.unwrap_or_default());

@@ -6,7 +6,7 @@
 
 use rmq_types::{CommitLogOffset, Moment};
 
-use crate::{LinkId, batching::LATE_MILLIS};
+use crate::{LinkId, batching::LATE_MILLIS, lagging::Departures};
 
 /// One replica.
 #[derive(Clone, Debug)]
@@ -42,6 +42,7 @@ pub(crate) struct Follower {
     pub(crate) is_near: bool,
     /// How many replicas had acknowledged as much before it did.
     pub(crate) place: usize,
+    pub(crate) departures: Departures,
     /// The end of the log at a moment; once it is acknowledged, the replica was caught up then.
     mark: (CommitLogOffset, Moment),
 }
@@ -66,6 +67,7 @@ impl Follower {
             awaited_since: None,
             is_near: false,
             place: 0,
+            departures: Departures::default(),
             mark: (end, now),
         }
     }

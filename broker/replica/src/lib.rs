@@ -47,6 +47,9 @@
 //!
 //! *Sets.* [`Master::tick`] every 50 ms, unless [`Master::may_rest_until`] allows a longer pause; proposals
 //! go to the controllers as request 1001.
+//!
+//! *Health.* One [`Monitor`] outlives all roles. It gets a [`Sample`] every [`SAMPLE_MILLIS`], and every heartbeat
+//! carries [`Monitor::report`].
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
@@ -55,9 +58,11 @@ mod batching;
 mod epochs;
 mod follower;
 mod growth;
+mod lagging;
 mod lease;
 mod master;
 mod membership;
+mod monitor;
 mod replica;
 mod routing;
 mod set;
@@ -75,6 +80,7 @@ pub use master::{
     ReplicaHandshake, Transfer,
 };
 pub use membership::{Membership, Record};
+pub use monitor::{Monitor, SAMPLE_MILLIS, Sample};
 pub use replica::{FollowError, Replica, ReplicaAction, ReplicaOptions, Terms};
 pub use routing::{Candidate, Choice, Nearby, Reader, Reason, RoutingOptions, suggest_at_replica};
 pub use set::MasterAction;

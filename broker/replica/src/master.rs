@@ -18,6 +18,7 @@ use crate::{
     ack::AckRule,
     epochs::{EpochStart, Epochs},
     follower::Follower,
+    lagging::{Departures, Lags},
     lease::{FenceError, Lease},
     set::SetChange,
 };
@@ -95,7 +96,7 @@ pub enum NotWritable {
     /// Too few replicas.
     #[error("in-sync replicas not enough: {have} of {need}")]
     InSyncReplicas {
-        /// Members of the set.
+        /// Members of the set that keep up.
         have: usize,
         /// `minInSyncReplicas`.
         need: usize,
@@ -105,6 +106,9 @@ pub enum NotWritable {
         "the master cannot write to its volume and serves only reads; free space on it or repair it"
     )]
     EpochNotStored,
+    /// A flush or an append does not finish.
+    #[error("the master's volume does not respond; try again")]
+    Stalled,
     /// There is a newer epoch.
     #[error("another broker is master")]
     Deposed,
@@ -202,6 +206,7 @@ pub struct Master {
     pub(crate) epoch: EpochStart,
     pub(crate) change: SetChange,
     pub(crate) followers: BTreeMap<BrokerId, Follower>,
+    pub(crate) lags: Lags,
     pub(crate) lease: Lease,
     /// Until when each member has promised to report no fence.
     pub(crate) vouchers: BTreeMap<BrokerId, Moment>,
@@ -238,6 +243,7 @@ impl Master {
             epoch,
             change: SetChange::new(promotion.set, promotion.set_epoch, now),
             followers: BTreeMap::new(),
+            lags: Lags::default(),
             lease: Lease::default(),
             log_min: CommitLogOffset::default(),
             log_end: epoch.start,
@@ -349,10 +355,13 @@ impl Master {
         if !self.lease.is_armed(now) {
             return Err(NotWritable::Fenced);
         }
+        if self.lags.is_stalled {
+            return Err(NotWritable::Stalled);
+        }
         if !self.epoch_stored {
             return Err(NotWritable::EpochNotStored);
         }
-        let (have, need) = (self.change.least_members(), self.options.min_in_sync);
+        let (have, need) = (self.responding(), self.options.min_in_sync);
         if have < need {
             return Err(NotWritable::InSyncReplicas { have, need });
         }
@@ -378,7 +387,7 @@ impl Master {
         }
         let mut held = self.held();
         // Sends that were let in before the set shrank wait too; what earlier masters left may be read.
-        if self.rule != AckRule::Async && self.change.least_members() < self.options.min_in_sync {
+        if self.rule != AckRule::Async && self.responding() < self.options.min_in_sync {
             held = held.min(self.epoch.start);
         }
         if held >= self.epoch.start {
@@ -450,6 +459,9 @@ impl Master {
             .or_insert_with(|| Follower::new(now, link, handshake.learner, end));
         let earlier = follower.link.filter(|earlier| *earlier != link);
         follower.relinked(now, link, handshake.learner);
+        if follower.generation != handshake.generation {
+            follower.departures = Departures::default();
+        }
         follower.generation = handshake.generation;
         follower.from_last_file = handshake.from_last_file;
         Ok(earlier)

@@ -95,12 +95,13 @@ impl Master {
     /// Every replica with its lag.
     #[must_use]
     pub fn read_candidates(&self, now: Moment, options: &RoutingOptions) -> Vec<Candidate> {
+        let kept = self.kept();
         let candidates = self.followers.iter().map(|(id, follower)| {
             let acked = follower.acked.unwrap_or_default();
             let lag_bytes = self.log_end.get().saturating_sub(acked.get());
             let lag_millis = self.lag_millis(now, follower);
             let near = lag_bytes <= options.lag_bytes_max && lag_millis <= options.lag_time_max;
-            let in_sync = self.set().contains(id);
+            let in_sync = self.set().contains(id) && !kept.contains(id);
             let linked = follower.link.is_some() && follower.in_transfer;
             Candidate {
                 broker: *id,

@@ -190,7 +190,12 @@ impl Master {
                 actions.push(MasterAction::Close(link));
             }
         }
-        let may_change = self.epoch_stored && !self.is_deposed() && self.lease.holds(now);
+        self.review_lags(now);
+        // The replicas of a stalled master fall behind through no fault of theirs, and one of them must take over.
+        let may_change = self.epoch_stored
+            && !self.lags.is_stalled
+            && !self.is_deposed()
+            && self.lease.holds(now);
         if !may_change || now < self.change.quiet_until {
             return actions;
         }
@@ -234,30 +239,37 @@ impl Master {
     /// The set as it should be now.
     fn wanted(&self, now: Moment) -> BTreeSet<BrokerId> {
         let current = &self.change.current;
-        let stays = |id: &BrokerId| *id == self.me || !self.leaves(now, *id);
+        let kept = self.kept();
+        let stays = |id: &BrokerId| *id == self.me || !(self.leaves(now, *id) || kept.contains(id));
         let mut wanted: BTreeSet<BrokerId> = current.iter().copied().filter(stays).collect();
         if wanted.len() < current.len() && !self.loses_nothing(&wanted) {
             wanted.clone_from(current);
         }
         let joins = self.followers.iter().filter(|(id, follower)| {
-            !current.contains(*id) && self.registered.contains(*id) && self.joins(now, follower)
+            !current.contains(*id)
+                && self.registered.contains(*id)
+                && self.joins(now, follower)
+                && !self.is_on_probation(now, follower)
         });
         wanted.extend(joins.map(|(id, _)| *id));
+        if !kept.is_empty() && wanted.len() < self.options.min_in_sync {
+            return current.clone();
+        }
         wanted
     }
 
-    fn leaves(&self, now: Moment, id: BrokerId) -> bool {
+    pub(crate) fn leaves(&self, now: Moment, id: BrokerId) -> bool {
         let Some(follower) = self.followers.get(&id) else {
             // Since the election it made no handshake.
             return now.since(self.change.began) > self.options.link_grace;
         };
         let unlinked = follower.lost_at;
         let gone = unlinked.is_some_and(|at| now.since(at) > self.options.link_grace);
-        gone || self.lags(now, follower) || follower.learner || self.lost_bytes(follower)
+        gone || self.is_lagging(now, follower) || follower.learner || self.lost_bytes(follower)
     }
 
-    fn lags(&self, now: Moment, follower: &Follower) -> bool {
-        self.lag_millis(now, follower) > self.options.lag_time_max
+    pub(crate) fn is_lagging(&self, now: Moment, follower: &Follower) -> bool {
+        self.lag_millis(now, follower) > self.lag_allowed()
     }
 
     /// For how long a replica lacks something. One that has everything may be silent: a Java replica
@@ -271,7 +283,7 @@ impl Master {
 
     /// Too few members hold what was acknowledged, and this one is among those who do not: after its
     /// handshake it said less than before.
-    fn lost_bytes(&self, follower: &Follower) -> bool {
+    pub(crate) fn lost_bytes(&self, follower: &Follower) -> bool {
         let acknowledged = self.acknowledged();
         let lacks = follower.in_transfer && follower.acked < Some(acknowledged);
         lacks && acknowledged > self.epoch.start && self.held() < acknowledged
@@ -279,10 +291,10 @@ impl Master {
 
     /// One that left because it fell silent may still hold all that is acknowledged: it has to catch up
     /// first, or it would come and go with every look.
-    fn joins(&self, now: Moment, follower: &Follower) -> bool {
+    pub(crate) fn joins(&self, now: Moment, follower: &Follower) -> bool {
         let acked = follower.acked.filter(|_| follower.in_transfer);
         !follower.learner
-            && !self.lags(now, follower)
+            && !self.is_lagging(now, follower)
             && acked.is_some_and(|acked| acked >= self.acknowledged() && acked >= self.epoch.start)
     }
 

@@ -321,7 +321,7 @@ fn enqueue(
 fn can_serve(shared: &Shared, replication: &Replication, class: Class, call: &Call<'_>) -> bool {
     match class {
         Class::Session | Class::Local | Class::Always => true,
-        _ if shared.role.is_stopping() => false,
+        _ if shared.role.is_stopping() || replication.is_left_behind() => false,
         Class::Message | Class::Progress | Class::Pop => replication.admits_progress(),
         _ if replication.is_master() => true,
         Class::GroupQuery => false,

@@ -7,6 +7,7 @@
 //! | `role` | becoming master or replica, with all that starts and stops with it |
 //! | `membership` | the volume's record of its group, and fencing an epoch |
 //! | `vouch` | the lease that replicas give while no controller answers |
+//! | `health` | samples of the volume and the timers, by which the controllers judge this member |
 //! | `start` | opening a member, and leaving the group in order |
 //! | `run` | the thread: roles, the link to the master, what is due |
 //! | `port`, `transport` | who may connect, and a link's bytes with or without TLS |
@@ -45,6 +46,7 @@ mod capabilities;
 pub(crate) mod compare;
 mod controllers;
 mod epoch_file;
+mod health;
 mod lock_log;
 mod membership;
 mod metadata;

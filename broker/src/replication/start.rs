@@ -6,7 +6,7 @@ use rmq_net::{BindError, IoThreads};
 use rmq_store::{MessageStore, RecoveryReport};
 use tokio::task::JoinSet;
 
-use super::{controllers, epoch_file, membership, metadata, run, vouch};
+use super::{controllers, epoch_file, health, membership, metadata, run, vouch};
 use crate::{
     config::{Identity, Settings},
     error::StartError,
@@ -109,6 +109,7 @@ pub(crate) fn start(
     })?;
     let mut tasks = JoinSet::new();
     tasks.spawn(controllers::run(Arc::clone(shared)));
+    tasks.spawn(health::run(Arc::clone(shared), Arc::clone(replication)));
     tasks.spawn(vouch::run(Arc::clone(shared), Arc::clone(replication)));
     tasks.spawn(super::capabilities::run(
         Arc::clone(shared),

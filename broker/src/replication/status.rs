@@ -24,7 +24,7 @@ pub(crate) struct Standing {
     pub(crate) master: Option<BrokerId>,
     /// The epoch of the master.
     pub(crate) epoch: MasterEpoch,
-    /// Who may be elected, and the epoch of that.
+    /// The members of the set that keep up, and the epoch of the set.
     pub(crate) set: Vec<BrokerId>,
     pub(crate) set_epoch: SyncStateSetEpoch,
     /// Up to where the log is acknowledged.
@@ -90,6 +90,9 @@ pub(crate) fn standing(shared: &Shared) -> Option<Standing> {
     };
     let options = &replication.options;
     let rule = view.map_or(AckRule::Async, |view| view.rule);
+    let lagging = state.membership.directive().and_then(|one| one.lagging);
+    let lagging = lagging.unwrap_or_default();
+    let in_sync = view.map(|view| lagging.complement(&view.set, view.set_epoch));
     Some(Standing {
         trusted: state.membership.is_unbroken() && !state.may_lack && !replication.is_excluded(),
         excluded: replication.is_excluded(),
@@ -98,9 +101,7 @@ pub(crate) fn standing(shared: &Shared) -> Option<Standing> {
         id: state.id,
         master: master.map(|(id, _)| *id),
         epoch: state.known_epoch(),
-        set: view
-            .map(|view| view.set.iter().copied().collect())
-            .unwrap_or_default(),
+        set: in_sync.into_iter().flatten().collect(),
         set_epoch: view.map_or_else(SyncStateSetEpoch::default, |view| view.set_epoch),
         confirmed: state.confirmed(),
         end,

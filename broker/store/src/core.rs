@@ -22,6 +22,7 @@ use crate::{
     checkpoint::{Checkpoint, Inventory},
     cold::ColdLog,
     error::AppendError,
+    flush_timer::FlushTimer,
     health::Health,
     held::{self, Arrived, Held},
     holds::Holds,
@@ -73,6 +74,7 @@ pub(crate) struct Core {
     pub(crate) light: Light,
     pub(crate) integrity: Integrity,
     pub(crate) health: Health,
+    pub(crate) flush_timer: FlushTimer,
     pub(crate) holds: Holds,
     pub(crate) cold: ColdLog,
     /// The last clean-up would have deleted the log below this offset if it were not pinned.
@@ -161,6 +163,7 @@ impl Core {
             light: parts.light,
             integrity: parts.integrity,
             health: Health::default(),
+            flush_timer: FlushTimer::default(),
             holds: Holds::default(),
             cold: ColdLog::default(),
             expiry_waits_for: AtomicU64::new(0),
@@ -348,7 +351,7 @@ impl Core {
         if self.refuses(POISONED) {
             return Err(io::Error::other("the store has failed"));
         }
-        if let Err(error) = self.sync_range(from, target) {
+        if let Err(error) = self.flush_timer.time(|| self.sync_range(from, target)) {
             // After a failed sync the kernel may drop the pages: trying again would lie.
             self.poison(&format!("commit log sync failed: {error}"));
             return Err(error);

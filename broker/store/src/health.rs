@@ -125,7 +125,7 @@ pub(crate) fn probe(core: &Core, write: bool) {
     if usable.is_err() || !(write || core.health.any.load(Ordering::Acquire)) {
         return;
     }
-    let written = write_marker(core);
+    let written = core.flush_timer.time(|| write_marker(core));
     core.health.note(Source::Probe, &written);
     if written.is_ok() {
         core.health.clear(Source::Read);

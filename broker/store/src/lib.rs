@@ -30,6 +30,7 @@ pub mod dledger;
 mod error;
 mod expire;
 mod extent;
+mod flush_timer;
 mod folder;
 mod health;
 mod held;
@@ -62,6 +63,7 @@ pub use error::{
     AppendError, AppendPartError, CutError, ErrorClass, OpenError, ReadAtError, RepairError,
 };
 pub use expire::Cleaned;
+pub use flush_timer::FlushTimes;
 pub use holds::Hold;
 pub use index::Found;
 pub use integrity::{

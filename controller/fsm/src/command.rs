@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_types::{
     BrokerId, BrokerName, ClusterName, MasterEpoch, SyncStateSetEpoch, Timestamp,
+    health::Impairment,
     member::{Claim, HistoryId, LogMark, MemberReport},
 };
 use serde::{Deserialize, Serialize};
@@ -169,6 +170,9 @@ pub struct Election {
     /// Present in format 2, where elections weigh what members can vouch for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guard: Option<Guard>,
+    /// What was wrong with the master, if it was replaced while it ran. For the history only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Impairment>,
 }
 
 /// What the leader adds to an election in format 2.

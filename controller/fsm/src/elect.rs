@@ -314,6 +314,7 @@ pub(crate) fn elect(state: &mut State, election: &Election) -> Result<Outcome, R
         unclean,
         planned: election.standing == MasterStanding::Released,
         incomplete,
+        cause: election.cause,
     });
     let view = group.view(&election.group);
     Ok(if master.is_some() {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rmq_types::{
     BrokerId, BrokerName, ClusterName, MasterEpoch, SyncStateSetEpoch, Timestamp,
+    health::Impairment,
     member::{Discard, HistoryId, LogMark, VolumeId},
 };
 use serde::{Deserialize, Serialize};
@@ -131,6 +132,9 @@ pub struct ElectionRecord {
     /// All members were back, and even the longest log ended before a confirmed offset.
     #[serde(default, skip_serializing_if = "is_default")]
     pub incomplete: bool,
+    /// What was wrong with the master before it, if that master was replaced while it ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Impairment>,
 }
 
 /// The master of a group as answers show it.

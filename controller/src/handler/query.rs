@@ -118,6 +118,7 @@ fn replicas(
     let alive = detector.alive(now, state, name);
     let logs = detector.logs(now, state, name);
     let short = detector.short_logs(now, state, name);
+    let in_sync = detector.in_sync(name, group);
     let (mut inside, mut outside) = (Vec::new(), Vec::new());
     for (id, replica) in group.replicas() {
         let log = logs.get(id).map(|(facts, trust)| MemberLog {
@@ -128,6 +129,7 @@ fn replicas(
             damaged: facts.member.is_some_and(|report| report.damaged),
             start: facts.member.and_then(|report| report.start),
             short_by: short.get(id).copied().unwrap_or(0),
+            impairment: facts.impairment(),
         });
         let identity = ReplicaIdentity {
             alive: alive.contains(id),
@@ -137,7 +139,7 @@ fn replicas(
             log,
             replaced: replica.replaced,
         };
-        if group.set().contains(id) {
+        if in_sync.contains(id) {
             inside.push(identity);
         } else {
             outside.push(identity);
@@ -180,6 +182,7 @@ fn past(election: &ElectionRecord) -> PastElection {
         unclean: election.unclean,
         planned: election.planned,
         incomplete: election.incomplete,
+        cause: election.cause,
     }
 }
 

@@ -8,6 +8,7 @@
 pub mod build;
 mod epoch;
 mod hash;
+pub mod health;
 mod ids;
 pub mod light;
 pub mod limits;

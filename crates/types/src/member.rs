@@ -11,7 +11,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BrokerId, MasterEpoch, SyncStateSetEpoch};
+use crate::{
+    BrokerId, MasterEpoch, SyncStateSetEpoch,
+    health::{HealthReport, Subset},
+};
 
 /// A random number that a member draws when it first uses a volume.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -175,6 +178,9 @@ pub struct MemberReport {
     pub start: Option<u64>,
     /// The newest decision that it knows of. Controllers that know less have gone back in time.
     pub known: GroupVersion,
+    /// How well it works; absent from older releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health: Option<HealthReport>,
 }
 
 /// What a member presents when it registers. Controllers that lost their state rebuild it from these.
@@ -229,6 +235,10 @@ pub struct Directive {
     pub generation: u64,
     /// The controllers are rebuilding their state: the response says nothing about roles.
     pub rebuilding: bool,
+    /// The master's [`HealthReport::lagging`]. Present once every member reports its health: the controllers then
+    /// replace a master that stalls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lagging: Option<Subset>,
 }
 
 /// What an election waits for.

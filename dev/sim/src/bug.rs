@@ -53,4 +53,6 @@ pub enum Bug {
     OwnRecordsCount,
     /// A member supplies a record to a log of another history that has the same epoch there.
     RepairAcrossHistories,
+    /// Members do not report their health, so only a master that dies is replaced.
+    NoHealthReports,
 }

@@ -82,6 +82,8 @@ pub enum Violation {
     NeedlessElection,
     /// A healthy group stopped acknowledging although only connections were closed or controllers were away.
     Stalled,
+    /// Sends did not succeed again in time, although enough members were healthy and connected.
+    NotLive,
     /// Nobody acknowledged writes although all members were back.
     NotWritable,
     /// A member did not return to the set with a good log although everything worked.
@@ -104,6 +106,14 @@ pub struct Counts {
     pub acknowledged_without_controllers: u64,
     /// Masters that took office.
     pub promotions: u64,
+    /// When the last of them did.
+    pub promoted_at: u64,
+    /// The longest time between two acknowledgements.
+    pub longest_pause: u64,
+    /// Changes of the SyncStateSet.
+    pub set_changes: u64,
+    /// Records that a replaced master had acknowledged alone, and truncated.
+    pub lost_tail: u64,
     /// Damaged records that were repaired from a peer.
     pub repairs: u64,
     /// Timer messages that were delivered.
@@ -129,6 +139,10 @@ impl AddAssign for Counts {
         self.acknowledged += other.acknowledged;
         self.acknowledged_without_controllers += other.acknowledged_without_controllers;
         self.promotions += other.promotions;
+        self.promoted_at = self.promoted_at.max(other.promoted_at);
+        self.longest_pause = self.longest_pause.max(other.longest_pause);
+        self.set_changes += other.set_changes;
+        self.lost_tail += other.lost_tail;
         self.repairs += other.repairs;
         self.timers += other.timers;
         self.commits += other.commits;
@@ -163,6 +177,7 @@ pub(crate) enum Seen {
         removed: Vec<Entry>,
     },
     Repaired,
+    SetChanged,
     Broken(Violation),
 }
 
@@ -331,20 +346,17 @@ impl Checker {
                 }
                 self.verdicts.push(verdict);
             }
-            Seen::Promoted(host) => self.promoted(brokers, at(host)),
+            Seen::Promoted(host) => {
+                self.counts.promoted_at = env.now;
+                self.promoted(brokers, at(host));
+            }
             Seen::Took(host) => self.took(env, host),
             Seen::Acknowledged {
                 master,
                 newly,
                 promised,
             } => {
-                if newly > 0 {
-                    self.last_acknowledged_at = env.now;
-                    self.counts.acknowledged += newly as u64;
-                }
-                if self.steady && self.controllers_away {
-                    self.counts.acknowledged_without_controllers += newly as u64;
-                }
+                self.count_acknowledged(env.now, newly as u64);
                 self.promise(master, &at(master).volume.log[..promised]);
             }
             Seen::Truncated {
@@ -354,6 +366,7 @@ impl Checker {
                 confirmed,
                 removed,
             } => {
+                self.counts.lost_tail += confirmed.saturating_sub(kept) as u64;
                 let guarded = if env.setup.ack == AckPolicy::Async {
                     0
                 } else {
@@ -368,8 +381,23 @@ impl Checker {
                     self.fail(Violation::Erased { host, index });
                 }
             }
+            Seen::SetChanged => self.counts.set_changes += 1,
             Seen::Repaired => self.counts.repairs += 1,
             Seen::Broken(violation) => self.fail(violation),
+        }
+    }
+
+    fn count_acknowledged(&mut self, now: u64, newly: u64) {
+        if newly == 0 {
+            return;
+        }
+        let pause = now - std::mem::replace(&mut self.last_acknowledged_at, now);
+        if self.counts.acknowledged > 0 {
+            self.counts.longest_pause = self.counts.longest_pause.max(pause);
+        }
+        self.counts.acknowledged += newly;
+        if self.steady && self.controllers_away {
+            self.counts.acknowledged_without_controllers += newly;
         }
     }
 

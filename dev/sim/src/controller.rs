@@ -369,6 +369,9 @@ impl Controller {
         if is_first {
             self.state.check().expect("the state's rules hold");
             narrate(env, command, &outcome);
+            if matches!(outcome, Outcome::SetAltered { .. }) {
+                env.seen.push(Seen::SetChanged);
+            }
         }
         if let (Some(election), Some(before), Outcome::Elected { view, unclean }) =
             (election, &before, &outcome)

@@ -9,6 +9,7 @@ use rmq_types::{BrokerName, ClusterName, Moment, Timestamp};
 use crate::{
     Bug, Plan, Setup,
     checker::Seen,
+    impair::Condition,
     message::Event,
     net::{CONTROLLERS, NODES, Net, Node},
     rng::Rng,
@@ -43,6 +44,7 @@ pub(crate) struct Env {
     pub(crate) decided: usize,
     /// How far each controller's wall clock is ahead.
     pub(crate) wall_clocks: [u64; CONTROLLERS],
+    pub(crate) conditions: [Condition; NODES],
     pub(crate) story: Option<String>,
     pub(crate) timers: Option<TimerWorld>,
     pub(crate) transactions: Option<TransactionWorld>,
@@ -72,6 +74,7 @@ impl Env {
             kill_after_cut: None,
             upgraded: !plan.setup.upgrades,
             decided: 0,
+            conditions: [Condition::default(); NODES],
             story: plan.narrate.then(String::new),
             timers: plan.timers.then(TimerWorld::default),
             transactions: plan.transactions.then(TransactionWorld::default),

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a seed draws only some kinds of faults, so that rare combinations of them meet often.
 
-use crate::{Setup, rng::Rng};
+use crate::{Partial, Setup, rng::Rng};
 
 /// Faults of a seed begin before this time, in milliseconds.
 const SEEDED_MILLIS: u64 = 90_000;
@@ -56,6 +56,8 @@ pub enum Fault {
     PowerCutAll,
     /// The process stands still for so many milliseconds.
     Pause(Target, u64),
+    /// A broker goes on running and works badly, until [`Fault::MendAll`].
+    Impair(Target, Partial),
     /// A controller's wall clock is set to so many milliseconds.
     ClockStep(usize, u64),
 
@@ -160,12 +162,12 @@ pub(crate) fn seeded(rng: &mut Rng, setup: Setup) -> Vec<(u64, Fault)> {
 }
 
 /// Up to `most`, and often much less.
-fn millis(rng: &mut Rng, most: u64) -> u64 {
+pub(crate) fn millis(rng: &mut Rng, most: u64) -> u64 {
     let most = if rng.one_in(3) { most / 16 } else { most };
     rng.between(0, most)
 }
 
-fn broker(rng: &mut Rng) -> Target {
+pub(crate) fn broker(rng: &mut Rng) -> Target {
     match rng.between(0, 4) {
         0 | 1 => Target::Master,
         2 => Target::Replica(rng.between(0, 1) as usize),

@@ -19,7 +19,7 @@ use crate::{
 };
 
 impl World {
-    fn node(&self, target: Target) -> Node {
+    pub(crate) fn node(&self, target: Target) -> Node {
         let members = self.brokers.len();
         let master = self.checker.master.saturating_sub(CONTROLLERS);
         match target {
@@ -49,6 +49,7 @@ impl World {
         );
         self.checker.counts.faults += u64::from(!mends);
         self.disturbed_at = self.env.now;
+        self.impair(fault);
         if !harmless {
             self.checker.steady = false;
             self.mended = fault == Fault::MendAll;

@@ -17,6 +17,7 @@ mod checker;
 mod controller;
 mod env;
 mod faults;
+mod impair;
 mod inject;
 mod message;
 mod net;
@@ -33,6 +34,7 @@ mod world;
 pub use bug::Bug;
 pub use checker::{Counts, Violation};
 pub use faults::{Fault, Part, Target};
+pub use impair::Partial;
 use rmq_controller_fsm::AckPolicy;
 
 /// How the group is configured.
@@ -97,6 +99,17 @@ impl Plan {
             upgrades: rng.one_in(8),
         };
         Self::scripted(seed, setup, faults::seeded(&mut rng, setup))
+    }
+
+    /// Like [`Plan::seeded`], with partial faults: first some by themselves, and then among the others.
+    #[must_use]
+    pub fn with_partial_faults(seed: u64, ack: AckPolicy) -> Self {
+        let plan = Self::seeded(seed, ack);
+        let mut rng = rng::Rng::new(seed.rotate_left(32));
+        Self {
+            faults: impair::mix(&mut rng, plan.faults),
+            ..plan
+        }
     }
 
     /// These faults; the seed decides the timing of messages.

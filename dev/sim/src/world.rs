@@ -54,6 +54,8 @@ pub(crate) struct World {
     pub(crate) has_ids: bool,
     /// Every record of the group's history id was destroyed, so a snapshot may carry a former one.
     pub(crate) lost_history: bool,
+    /// One partial fault has hit a healthy group that can do without its victim.
+    pub(crate) must_serve: bool,
     check_at: u64,
     trace: u64,
 }
@@ -82,6 +84,7 @@ impl World {
             disturbed_at: 0,
             has_ids: !plan.setup.upgrades,
             lost_history: false,
+            must_serve: false,
             check_at: 0,
             trace: 0,
         };
@@ -121,6 +124,7 @@ impl World {
                 self.check_at = self.env.now + CHECK_MILLIS;
                 self.make_room();
                 self.check_service();
+                self.check_liveness();
             }
         }
         self.checker.violation.is_none()
@@ -237,7 +241,9 @@ impl World {
 
     fn deliver(&mut self, delivery: Delivery) {
         let env = &mut self.env;
-        let host = self.hosts[delivery.to];
+        let mut host = self.hosts[delivery.to];
+        let runs_at = env.conditions[delivery.to].runs_at(env.now);
+        host.paused_until = host.paused_until.max(runs_at);
         let is_tick = matches!(delivery.event, Event::Tick);
         if is_tick {
             let millis = env.rng.between(50, 150);

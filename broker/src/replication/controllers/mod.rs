@@ -50,6 +50,8 @@ const ELECT_EVERY: Duration = Duration::from_millis(500);
 /// The fence of a master that the controllers replace; if they do not, it goes on after it.
 const RELEASE: &str = "release";
 const RELEASE_MILLIS: u64 = 1000;
+/// Fences under way. Each holds a thread for as long as the volume hangs.
+const FENCES_MAX: usize = 8;
 /// A Java controller grants no lease and holds a master for lost after ten seconds.
 const JAVA_LEASE_MILLIS: u64 = 3000;
 
@@ -84,6 +86,7 @@ struct Loop {
     calls: JoinSet<Done>,
     /// Heartbeats under way.
     beats: BTreeMap<String, usize>,
+    fences: usize,
     leader: Option<String>,
     heard_at: Option<Instant>,
     /// The epoch that a Java controller told last.
@@ -128,6 +131,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         addresses,
         calls: JoinSet::new(),
         beats: BTreeMap::new(),
+        fences: 0,
         leader: None,
         heard_at: None,
         java_epoch: None,
@@ -266,7 +270,8 @@ impl Loop {
                 self.elects = false;
                 self.beat();
             }
-            Done::Fenced | Done::Told => {}
+            Done::Fenced => self.fences -= 1,
+            Done::Told => {}
             Done::Found(name, found) => self.addresses.found(&name, &found),
             Done::Controllers(told) => {
                 self.asks_controllers = false;
@@ -300,6 +305,7 @@ impl Loop {
                 let released = self.replication.released(&heard);
                 self.replication.heard(&self.shared.store, heard);
                 self.replication.release(&self.shared);
+                self.replication.refuse_hopeless(&self.shared);
                 if let Some(epoch) = released {
                     self.give_way(epoch);
                 }
@@ -335,6 +341,13 @@ impl Loop {
 
     /// The controllers want another master: the sooner this one takes no writes, the shorter the pause.
     fn give_way(&mut self, epoch: MasterEpoch) {
+        if self.fences >= FENCES_MAX {
+            // New writes are refused all the same.
+            self.replication
+                .with_master(|master, now| master.fence(now, RELEASE, epoch, RELEASE_MILLIS));
+            return;
+        }
+        self.fences += 1;
         let (shared, replication) = (Arc::clone(&self.shared), Arc::clone(&self.replication));
         // It waits for appends that are under way.
         self.calls.spawn_blocking(move || {

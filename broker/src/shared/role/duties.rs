@@ -245,7 +245,8 @@ impl RoleState {
             | Some(
                 NotWritable::Fenced
                 | NotWritable::InSyncReplicas { .. }
-                | NotWritable::EpochNotStored,
+                | NotWritable::EpochNotStored
+                | NotWritable::Stalled,
             ) => Ok(()),
             Some(NotWritable::NoLease | NotWritable::Deposed) => self.check_leads(),
         }
@@ -388,6 +389,7 @@ fn not_writable(replication: &Replication, code: i32) -> Option<Failure> {
         NotWritable::NoLease
         | NotWritable::Fenced
         | NotWritable::EpochNotStored
+        | NotWritable::Stalled
         | NotWritable::Deposed => code,
     };
     Some(Failure::new(code, remark))

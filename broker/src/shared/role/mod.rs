@@ -5,6 +5,7 @@
 //! times: they end by themselves when this process stands still.
 
 mod duties;
+mod health;
 mod links;
 mod migration;
 mod options;
@@ -23,7 +24,7 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
-use rmq_replica::{AckRule, Epochs, Growth, LinkId, Master, Membership, Reason, Replica};
+use rmq_replica::{AckRule, Epochs, Growth, LinkId, Master, Membership, Monitor, Reason, Replica};
 use rmq_types::{BrokerId, CommitLogOffset, MasterEpoch, Moment};
 use tokio::{sync::Notify, task::AbortHandle};
 
@@ -84,7 +85,9 @@ pub(crate) struct State {
     pub(crate) followed: bool,
     /// Its standing in the group across roles.
     pub(crate) membership: Membership,
-    /// The last write of that to the volume failed.
+    /// Its health across roles.
+    monitor: Monitor,
+    /// The last write of the membership to the volume failed.
     pub(crate) membership_failed: bool,
     /// Present while it is master of an epoch that its volume has not taken.
     pub(crate) unstored: Option<Unstored>,
@@ -136,6 +139,8 @@ pub(crate) struct Replication {
     serves: AtomicU8,
     /// Its log is not the group's, so it serves no readers.
     excluded: AtomicBool,
+    /// Its volume does not respond.
+    hung: AtomicBool,
     /// Held while the file of the membership is written; when that last failed.
     pub(crate) membership_file: Mutex<Option<Moment>>,
     /// A controller has answered the goodbye.
@@ -197,6 +202,7 @@ impl Replication {
             led_until: None,
             followed: false,
             membership,
+            monitor: Monitor::new(options.master.sync_flush),
             membership_failed: false,
             unstored: None,
             disowned: false,
@@ -209,6 +215,7 @@ impl Replication {
             options,
             incarnation: random_id(),
             excluded: AtomicBool::new(false),
+            hung: AtomicBool::new(false),
             membership_file: Mutex::default(),
             goodbye_heard: Notify::new(),
             started: Instant::now(),

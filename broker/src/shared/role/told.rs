@@ -11,6 +11,7 @@ use std::{
 use rmq_store::MessageStore;
 use rmq_types::{
     BrokerId, CommitLogOffset, MasterEpoch, SyncStateSetEpoch,
+    health::HealthReport,
     member::{Claim, Directive, MemberReport, VolumeId},
 };
 
@@ -75,6 +76,7 @@ impl Replication {
         // Bounded by 64.
         let expected = shared.settings.get().expected_members.get() as u32;
         let may_be_restored = !shared.settings.get().restore_url.is_empty();
+        let moves_when_slow = shared.settings.get().switch_over_when_slow;
         let mut state = self.state();
         let id = state.id?;
         state.sequence += 1;
@@ -102,6 +104,10 @@ impl Replication {
             damaged,
             expected: if is_first { expected.min(1) } else { expected },
             start: (bounds.min < end).then_some(bounds.min.get()),
+            health: Some(HealthReport {
+                moves_when_slow,
+                ..state.health(now)
+            }),
             ..state.membership.report(now, end)
         };
         Some(Report {

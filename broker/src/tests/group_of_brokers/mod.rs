@@ -28,6 +28,7 @@ mod rig;
 mod roles;
 mod routes;
 mod slow;
+mod stalled;
 mod tables;
 mod transactions;
 mod users;

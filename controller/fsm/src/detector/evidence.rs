@@ -112,11 +112,15 @@ fn count_misleads(group: &BrokerGroup, members: &Members) -> bool {
 /// Among logs that end at the same offset, the one that begins first is preferred to the configured priority.
 fn rank_by_start(group: &BrokerGroup, members: &mut Members) {
     let short = short_logs(group, members);
-    if short.is_empty() {
-        return;
+    if !short.is_empty() {
+        rank_by(members, |id, _| short.get(&id).copied());
     }
+}
+
+/// Gives new priorities: the smaller key comes first, and the present priority decides among equal keys.
+pub(super) fn rank_by<K: Ord>(members: &mut Members, key: impl Fn(BrokerId, &ReplicaFacts) -> K) {
     let mut ranked: Vec<_> = members.iter_mut().collect();
-    ranked.sort_by_key(|(id, facts)| (short.get(*id).copied(), facts.priority));
+    ranked.sort_by_key(|(id, facts)| (key(**id, facts), facts.priority));
     for (rank, (_, facts)) in (0..).zip(ranked) {
         facts.priority = rank;
     }

@@ -68,6 +68,7 @@ impl Watch {
             discard: log.discard,
             generation: holder.map_or(0, |holder| holder.generation),
             rebuilding: log.rebuilding,
+            lagging: self.is_supervised(group).then(|| self.lagging()),
         })
     }
 
@@ -116,16 +117,18 @@ impl Watch {
                 || (self.is_lease_over(now) && remembers);
             facts.fresh = report.fenced >= group.epoch() && quiet;
         }
+        self.avoid_impaired(group, &mut alive);
         evidence::weigh(group, &mut alive);
         alive
     }
 
     /// The election as it would be if every running member had fenced the epoch.
-    fn outlook(&self, now: Moment, name: &BrokerName, group: &BrokerGroup) -> Election {
+    pub(super) fn outlook(&self, now: Moment, name: &BrokerName, group: &BrokerGroup) -> Election {
         let mut alive = self.alive(now, group);
         for facts in alive.values_mut() {
             facts.fresh = true;
         }
+        self.avoid_impaired(group, &mut alive);
         evidence::weigh(group, &mut alive);
         let asking = Asking {
             now,
@@ -136,24 +139,18 @@ impl Watch {
         election(asking, alive, MasterStanding::Lost, Trigger::Leader)
     }
 
-    /// Whether a running member's log extends that of a master which has accepted nothing.
-    pub(super) fn has_longer_log_in_sight(&self, step: &Step<'_>) -> bool {
+    /// Whether an election that now gives `winner` would end better once every running member has fenced: with a
+    /// log that extends an idle master's, or with a healthy member in place of a failed one.
+    pub(super) fn has_better_outlook(&self, step: &Step<'_>, winner: Option<BrokerId>) -> bool {
+        let Some(guard) = self.guard(step.now, step.settings) else {
+            return false;
+        };
         let outlook = self.outlook(step.now, step.name, step.group);
-        self.guard(step.now, step.settings).is_some_and(|guard| {
-            Ballot::new(step.group, &outlook, guard)
-                .extending()
-                .is_some()
-        })
-    }
-
-    /// Whether the storage of `winner` has failed, and a healthy member would win once all have fenced.
-    pub(super) fn has_healthier_rival(&self, step: &Step<'_>, winner: BrokerId) -> bool {
-        let outlook = self.outlook(step.now, step.name, step.group);
-        let report = outlook.alive.get(&winner).and_then(|facts| facts.member);
-        let guard = self.guard(step.now, step.settings);
-        let rival =
-            guard.and_then(|guard| Ballot::new(step.group, &outlook, guard).healthy_winner());
-        rival.is_some() && report.is_some_and(|report| report.storage_failed)
+        let ballot = Ballot::new(step.group, &outlook, guard);
+        let judged = winner.or(step.group.master());
+        let report = judged.and_then(|id| outlook.alive.get(&id)?.member);
+        let has_failed = report.is_some_and(|report| report.storage_failed);
+        ballot.extending().is_some() || (has_failed && ballot.healthy_winner().is_some())
     }
 
     /// Ends the epoch of a living master where its members' reports call for it.
@@ -176,7 +173,8 @@ impl Watch {
             return;
         }
         let outlook = self.outlook(now, step.name, group);
-        let own = outlook.alive.get(&master).and_then(|facts| facts.member);
+        let own = self.members.get(&master).filter(|own| own.is_alive(now));
+        let own = own.and_then(super::watch::Member::report);
         let ballot = Ballot::new(group, &outlook, guard);
         if ballot.extending().is_some() {
             self.lose(now, LostReason::Superseded);

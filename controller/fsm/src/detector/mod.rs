@@ -30,12 +30,14 @@
 
 mod evidence;
 mod fencing;
+mod health;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_types::{
     BrokerId, BrokerName, MasterEpoch, Moment, SyncStateSetEpoch, Timestamp,
+    health::ImpairmentKind,
     member::{Claim, Directive, LogTrust, MemberReport, WaitCause},
 };
 
@@ -179,6 +181,8 @@ pub enum LostReason {
     StorageFailed,
     /// It has accepted nothing, and a member has returned with a longer log.
     Superseded,
+    /// It runs and makes no progress, and another member can take over.
+    Stalled(ImpairmentKind),
 }
 
 /// When and with which rules an election is asked for.
@@ -462,6 +466,14 @@ impl Detector {
     ) -> BTreeMap<BrokerId, (ReplicaFacts, LogTrust)> {
         let found = self.groups.get(name).zip(state.group(name));
         found.map_or_else(BTreeMap::new, |(watch, group)| watch.logs(now, group))
+    }
+
+    /// The members of the set that keep up with the master. The others can be elected, but are not healthy.
+    #[must_use]
+    pub fn in_sync(&self, name: &BrokerName, group: &BrokerGroup) -> BTreeSet<BrokerId> {
+        let lagging = self.groups.get(name).map(Watch::lagging);
+        let lagging = lagging.unwrap_or_default();
+        lagging.complement(group.set(), group.set_epoch())
     }
 
     /// The running members whose logs begin later than another's, each with the number of bytes it lacks.

@@ -11,7 +11,10 @@ use rmq_types::{
     member::{Continuity, LogMark, MemberReport},
 };
 
-use super::{Action, Asked, Asking, ConnectionId, Heartbeat, LostReason, OurHeartbeat, evidence};
+use super::{
+    Action, Asked, Asking, ConnectionId, Heartbeat, LostReason, OurHeartbeat, evidence,
+    health::{SlowMoves, Suspicion},
+};
 use crate::{
     command::{
         AckPolicy, Clean, CleanBrokerData, Election, ElectionPolicy, MasterStanding, ReplicaFacts,
@@ -95,7 +98,7 @@ pub(super) struct Watch {
     incarnation: Option<u64>,
     /// An election was proposed and its result is not known: nobody gets a lease until it is, and
     /// no second one is proposed.
-    proposed: bool,
+    pub(super) proposed: bool,
     /// The same of a settling, which is in nobody's way.
     settling: bool,
     /// Reports of this round were made after nobody could acknowledge any more; its beginning.
@@ -110,6 +113,8 @@ pub(super) struct Watch {
     declined_at: Option<Moment>,
     /// The leader has proposed to drop the record of the group.
     dropping: bool,
+    pub(super) suspicion: Suspicion,
+    pub(super) slow_moves: SlowMoves,
 }
 
 /// The arguments of a tick.
@@ -119,6 +124,21 @@ pub(super) struct Step<'a> {
     pub(super) name: &'a BrokerName,
     pub(super) group: &'a BrokerGroup,
     pub(super) settings: &'a Settings,
+}
+
+impl Step<'_> {
+    /// The terms of an election that the leader itself wants.
+    pub(super) fn asking(&self) -> Asking<'_> {
+        Asking {
+            now: self.now,
+            wall: self.wall,
+            group: self.name,
+            policy: ElectionPolicy {
+                ack: self.settings.ack,
+                unclean: Unclean::Forbidden,
+            },
+        }
+    }
 }
 
 impl Watch {
@@ -152,6 +172,7 @@ impl Watch {
         self.round = None;
         self.asked = false;
         self.newly_lost = None;
+        self.suspicion = Suspicion::default();
     }
 
     /// This controller heard the master at `at` and leads since `now`. An earlier leader's lease may count
@@ -373,6 +394,9 @@ impl Watch {
         let awaited = alive.values().any(|facts| !facts.fresh);
         let patient = now.since(opened) < REPORTS_WAIT_MILLIS;
         if replaces && standing == MasterStanding::Holding {
+            if let Trigger::Designated(wanted) = trigger {
+                self.depose_if_hung(asking, group, settings, wanted);
+            }
             return Asked::Wait(self.granted_until.plus_millis(1).max(now.plus_millis(1)));
         }
         if replaces && awaited && patient {
@@ -380,7 +404,8 @@ impl Watch {
         }
         let mut election = election(asking, alive, standing, trigger).expecting(group.epoch());
         election.guard = self.guard(now, settings);
-        if replaces && decide(group, &election).is_err() {
+        election.cause = self.suspicion.verdict;
+        if replaces && (decide(group, &election).is_err() || self.awaits_tail(group, &election)) {
             // Whoever is wanted may be catching up: hear them all again, until the release ends.
             if !awaited {
                 self.begin_round(now, round);
@@ -510,6 +535,8 @@ impl Watch {
             return;
         }
         self.review(step);
+        self.review_health(step);
+        actions.extend(self.switch_over(step, round));
         self.lapse(step.now, round);
         if let Some(reason) = self.newly_lost.take() {
             actions.push(Action::MasterLost {
@@ -620,37 +647,30 @@ impl Watch {
         }
         // Whoever is alive may have the longer log, so all of them are heard, but not for ever.
         let all_heard = alive.values().all(|facts| facts.fresh);
-        let wait_millis = if self.has_longer_log_in_sight(step) {
-            SUCCESSOR_WAIT_MILLIS
-        } else {
-            REPORTS_WAIT_MILLIS
-        };
-        let waited = step.now.since(since) >= wait_millis;
         let by_quorum = matches!(step.group.ack(), AckPolicy::Quorum(_));
         let by_quorum = by_quorum || step.group.unsettled().is_some();
-        let asking = Asking {
-            now: step.now,
-            wall: step.wall,
-            group: step.name,
-            policy: ElectionPolicy {
-                ack: step.settings.ack,
-                unclean: Unclean::Forbidden,
-            },
-        };
-        let mut election = election(asking, alive, MasterStanding::Lost, Trigger::Leader)
+        let mut election = election(step.asking(), alive, MasterStanding::Lost, Trigger::Leader)
             .expecting(step.group.epoch());
         election.guard = self.guard(step.now, step.settings);
+        election.cause = self.suspicion.verdict;
         evidence::pass_over_short_log(step.group, &mut election);
         // A member fences only once the lease that it vouched for is over.
         let fence_max = step.settings.lease_millis + 2 * REPORTS_WAIT_MILLIS;
         let fenced = !self.fencing || all_heard || step.now.since(since) >= fence_max;
+        let waited = |winner| {
+            let millis = if self.has_better_outlook(step, winner) {
+                SUCCESSOR_WAIT_MILLIS
+            } else {
+                REPORTS_WAIT_MILLIS
+            };
+            step.now.since(since) >= millis
+        };
         let due = match decide(step.group, &election) {
             Ok(Decision::Elect { winner, .. }) if self.would_decline(step.now, winner) => false,
-            Ok(Decision::Elect { winner, .. }) if self.has_healthier_rival(step, winner) => {
-                all_heard || step.now.since(since) >= SUCCESSOR_WAIT_MILLIS
+            Ok(Decision::Elect { winner, .. }) => {
+                all_heard || waited(Some(winner)) || !(by_quorum || self.fencing)
             }
-            Ok(Decision::Elect { .. }) => all_heard || waited || !(by_quorum || self.fencing),
-            Ok(Decision::Clear) => waited && fenced && self.is_lease_over(step.now),
+            Ok(Decision::Clear) => waited(None) && fenced && self.is_lease_over(step.now),
             Ok(Decision::Stay) | Err(_) => false,
         };
         if due {
@@ -676,6 +696,7 @@ pub(super) fn election(
         policy: asking.policy,
         at: asking.wall,
         guard: None,
+        cause: None,
     }
 }
 

@@ -1,12 +1,14 @@
 //! Format 2: who is asked to fence, whose log an election relies on, and what a group waits for.
 
+mod health;
+
 use std::collections::BTreeMap;
 
 use crate::rig::{alter, apply_id, cluster, group, id, three};
 use rmq_controller_fsm::{
     AckPolicy, BrokerGroup, Command, Detector, Enroll, Outcome, RegisterBroker, Snapshot, State,
     StoredSnapshot, apply,
-    detector::{Action, ConnectionId, Heartbeat, LastHeard, OurHeartbeat},
+    detector::{Action, Answer, ConnectionId, Heartbeat, LastHeard, OurHeartbeat},
     settings_of,
 };
 use rmq_types::{
@@ -28,6 +30,8 @@ struct Member {
     declines: bool,
     /// Its volume has not stored a fence yet.
     is_slow: bool,
+    /// The last response to its heartbeat.
+    answer: Option<Answer>,
     report: MemberReport,
 }
 
@@ -109,6 +113,7 @@ impl World {
                 may_lack: false,
                 declines: false,
                 is_slow: false,
+                answer: None,
                 report,
             },
         );
@@ -141,8 +146,12 @@ impl World {
 
     /// Lets time pass, in which running members send heartbeats and the leader's proposals are applied.
     fn run(&mut self, millis: u64) {
-        for _ in 0..millis / 50 {
-            self.now += 50;
+        self.run_in_steps(millis, 50);
+    }
+
+    fn run_in_steps(&mut self, millis: u64, step: u64) {
+        for _ in 0..millis / step {
+            self.now += step;
             let now = Moment::from_millis(self.now);
             let led = self.state.group(&group());
             let led = led.and_then(|group| Some((group.master()?, group.epoch())));
@@ -162,11 +171,14 @@ impl World {
                         may_lack: member.may_lack,
                         declined: declined.map(|(_, epoch)| epoch),
                         member: Some(member.report),
-                        ..OurHeartbeat::default()
+                        round: member.answer.map_or(0, |answer| answer.round),
+                        fenced: member.answer.is_some_and(|answer| !answer.lease),
+                        settled: None,
                     }),
                 };
                 self.detector.heartbeat(now, &self.state, &heartbeat);
                 let answer = self.detector.confirm(now, &self.state, &heartbeat);
+                member.answer = Some(answer);
                 let fence = answer.directive.and_then(|directive| directive.fence);
                 let fence = fence.filter(|_| !member.is_slow);
                 member.report.fenced = fence.unwrap_or(member.report.fenced);

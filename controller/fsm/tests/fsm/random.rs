@@ -70,6 +70,7 @@ fn election() -> impl Strategy<Value = Command> {
         |(group, trigger, standing, alive, expected, (ack, acknowledged))| {
             Command::ElectMaster(Election {
                 guard: None,
+                cause: None,
                 group,
                 trigger,
                 expected_epoch: expected.map(MasterEpoch::new),

@@ -78,6 +78,7 @@ pub(crate) fn election(ack: AckPolicy, members: &[(u64, ReplicaFacts)]) -> Elect
         },
         at: Timestamp::from_millis(1),
         guard: None,
+        cause: None,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rmq_types::health::Impairment;
 pub use rmq_types::member::{LogTrust, WaitCause};
 use serde::{Deserialize, Serialize};
 
@@ -105,6 +106,9 @@ pub struct MemberLog {
     pub start: Option<u64>,
     /// How many bytes another running member holds before `start`.
     pub short_by: u64,
+    /// Why the member does not work as it should, although it runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub impairment: Option<Impairment>,
 }
 
 /// An election that was held; Java's controllers do not tell.
@@ -125,6 +129,9 @@ pub struct PastElection {
     /// All members were back, and even the longest log ended before a confirmed offset.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub incomplete: bool,
+    /// What was wrong with the master before it, if the controllers replaced that master while it ran.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Impairment>,
 }
 
 /// `ReplicaIdentity`.

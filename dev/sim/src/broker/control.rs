@@ -68,6 +68,7 @@ impl Broker {
             damaged: self.damage.range(start..).next().is_some(),
             start: (end > 0).then_some(offset_of(start).get()),
             expected: env.setup.members as u32,
+            health: self.health_report(env),
             ..self.membership.report(now, self.volume.end())
         };
         match env.bug {
@@ -82,7 +83,8 @@ impl Broker {
             incarnation: self.incarnation,
             sequence: self.sequence,
             round: self.round,
-            fenced: stamp.is_some_and(|stamp| stamp.fenced),
+            // A fence waits for the appends that are under way.
+            fenced: stamp.is_some_and(|stamp| stamp.fenced) && !self.is_hung(env),
             settled,
             declined: self.declined,
             may_lack: self.may_lack && !env.has(Bug::TrustShortLog),

@@ -3,6 +3,7 @@
 //! **Invariant:** a process that has just started knows what is on its volume and nothing else.
 
 mod control;
+mod health;
 mod join;
 mod lead;
 mod link;
@@ -100,6 +101,7 @@ pub(crate) struct Broker {
     answered: usize,
     promised: usize,
 
+    health: health::Health,
     flushing: bool,
     scrub_at: u64,
     /// Records that are known to be damaged.
@@ -165,6 +167,7 @@ impl Broker {
             vouch_at: 0,
             answered: 0,
             promised: 0,
+            health: health::Health::new(env),
             flushing: false,
             scrub_at: 0,
             damage: BTreeSet::new(),
@@ -245,6 +248,7 @@ impl Broker {
             Event::Peer(message) => self.peer(env, from, &message),
             Event::Dropped | Event::Quorum(_) | Event::Request(..) | Event::Closed(_) => {}
         }
+        self.sample_health(env);
         if self.up && self.joining.is_none() && env.now >= self.beat_at {
             self.beat(env);
         }

@@ -26,6 +26,10 @@ impl Broker {
         if !matches!(self.stopping, Some(Stopping::Goodbye(_))) {
             self.note_whole();
             self.maintain_membership(env);
+            // The thread stays in its write of the membership.
+            if self.is_hung(env) && self.membership.unsaved().is_some() {
+                return;
+            }
             self.follow_view(env);
             self.store_epoch_late(env);
         }
@@ -88,7 +92,9 @@ impl Broker {
             self.beat_at = 0;
             env.narrate(format_args!("fences epoch {epoch}: {}", self.standing()));
         }
-        self.save_membership();
+        if !self.is_hung(env) {
+            self.save_membership();
+        }
     }
 
     fn follow_view(&mut self, env: &mut Env) {

@@ -36,7 +36,10 @@ impl Broker {
         if self.volume.read_only {
             return;
         }
-        let (now, end) = (env.moment(self.node), self.volume.end());
+        let Some(end) = self.finish_flush(env) else {
+            return;
+        };
+        let now = env.moment(self.node);
         self.volume.flush(self.confirmed(), self.tables);
         match &mut self.role {
             Role::Master(master) => {
@@ -55,7 +58,7 @@ impl Broker {
     pub(super) fn keep_store(&mut self, env: &mut Env) {
         let readable = self.shared_records();
         self.tables.catch_up(&self.volume.log[..readable]);
-        if env.rng.one_in(TICKS_PER_FLUSH) {
+        if env.rng.one_in(TICKS_PER_FLUSH) || self.health.is_flushing() {
             self.flush(env);
         }
         if readable > 0 {

@@ -3,5 +3,6 @@
 
 mod archive;
 mod bugs;
+mod partial;
 mod scenarios;
 mod seeds;

@@ -19,11 +19,13 @@ fn number(name: &str) -> Option<u64> {
     )
 }
 
-fn plan_of(seed: u64, ack: AckPolicy) -> Plan {
+type Draw = fn(u64, AckPolicy) -> Plan;
+
+fn plan_of(draw: Draw, seed: u64, ack: AckPolicy) -> Plan {
     Plan {
         timers: seed.is_multiple_of(2),
         transactions: !seed.is_multiple_of(2),
-        ..Plan::seeded(seed, ack)
+        ..draw(seed, ack)
     }
 }
 
@@ -31,7 +33,7 @@ fn plan_of(seed: u64, ack: AckPolicy) -> Plan {
 fn outcome(seed: u64, ack: AckPolicy) -> Counts {
     let report = run(&Plan {
         narrate: true,
-        ..plan_of(seed, ack)
+        ..plan_of(Plan::seeded, seed, ack)
     });
     assert_eq!(report.violation, None, "{ack:?}\n{}", report.story);
     report.counts
@@ -39,6 +41,15 @@ fn outcome(seed: u64, ack: AckPolicy) -> Counts {
 
 #[test]
 fn the_cluster_keeps_its_word_over_all_seeds() {
+    holds_over_all_seeds(Plan::seeded);
+}
+
+#[test]
+fn the_cluster_keeps_its_word_and_stays_live_through_partial_faults_over_all_seeds() {
+    holds_over_all_seeds(Plan::with_partial_faults);
+}
+
+fn holds_over_all_seeds(draw: Draw) {
     let first = number("SIM_FIRST").unwrap_or(0);
     let hours = number("SIM_HOURS");
     let seeds = number("SIM_SEEDS").unwrap_or(rmq_testing::effort(8, 40));
@@ -50,7 +61,7 @@ fn the_cluster_keeps_its_word_over_all_seeds() {
     }) {
         let hours_before = total.millis / HOUR_MILLIS;
         for ack in ACKS {
-            let plan = plan_of(seed, ack);
+            let plan = plan_of(draw, seed, ack);
             let report = run(&plan);
             total += report.counts;
             if let Some(violation) = report.violation {

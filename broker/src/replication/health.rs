@@ -1,0 +1,49 @@
+//! Sampling this member's health for its heartbeats.
+//!
+//! **Invariant:** nothing here waits for the disk, or for a lock whose holder may.
+
+use std::{sync::Arc, time::Duration};
+
+use rmq_replica::{SAMPLE_MILLIS, Sample};
+use rmq_types::health::ImpairmentKind;
+
+use crate::shared::{Replication, Shared};
+
+/// Ends when its task is cancelled.
+pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
+    let mut ticks = rmq_net::ticks(Duration::from_millis(SAMPLE_MILLIS));
+    let mut reported: Option<ImpairmentKind> = None;
+    loop {
+        let late = ticks.tick().await.elapsed();
+        replication.note_sample(sample(&shared, &replication, late));
+        replication.refuse_hopeless(&shared);
+        let impairment = replication.health().impairment;
+        let kind = impairment.map(|impairment| impairment.kind);
+        if std::mem::replace(&mut reported, kind) == kind {
+            continue;
+        }
+        replication.beat.notify_one();
+        if let Some(impairment) = impairment {
+            tracing::warn!("{}", impairment.describe("this broker"));
+        } else {
+            tracing::info!("this broker works normally again");
+        }
+    }
+}
+
+fn sample(shared: &Shared, replication: &Replication, late: Duration) -> Sample {
+    let flushes = shared.store.flush_times();
+    let registrar = &shared.peers.registrar;
+    let (reached, known) = registrar.reach();
+    let registers =
+        replication.is_somebody() && !shared.role.is_migrating() && !registrar.is_held();
+    Sample {
+        late: late.as_millis() as u64,
+        flushes: flushes.count,
+        last_flush: flushes.last.as_millis() as u64,
+        flushing_for: flushes.waiting.as_millis() as u64,
+        appending_for: shared.store.appending_for(shared.now()).unsigned_abs(),
+        is_unregistered: registers && known > 0 && reached == 0,
+        send_timeout: shared.settings.get().slave_timeout.get().unsigned_abs(),
+    }
+}

@@ -1,0 +1,357 @@
+//! The part of a group's watch that replaces a master which is alive and does not work well.
+//!
+//! A stalled master is treated as lost: the others fence its epoch, which needs nothing from it. Any other
+//! impaired master can cooperate, so it is replaced by a switchover.
+//!
+//! **Invariant:** a master is replaced only while a member of the set is much better, so nothing moves when all
+//! suffer alike. The election itself follows the usual rules, and is never unclean.
+
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+
+use rmq_types::{
+    Backoff, BrokerId, Moment,
+    health::{HealthReport, Impairment, ImpairmentKind, Subset},
+    member::LogTrust,
+};
+
+use super::{
+    Action, Asked, Asking, LostReason, evidence,
+    watch::{Member, Phase, Step, Watch},
+};
+use crate::{
+    choose::Ballot,
+    command::{AckPolicy, Election, Guard, ReplicaFacts, Trigger, Unclean},
+    config::Settings,
+    state::BrokerGroup,
+};
+
+/// A successor must be this many times as fast as the master.
+const BETTER_FACTOR: u64 = 4;
+/// A stall must outlast two heartbeats, because members recover from a common one at different moments.
+const STALL_PATIENCE_MILLIS: u64 = 1000;
+const SLOW_PATIENCE_MILLIS: u64 = 15_000;
+/// Members register every 30 s, so the others may not have noticed yet that the NameServers are down.
+const NAME_SERVER_PATIENCE_MILLIS: u64 = 45_000;
+/// The pause after a move that failed or did not help.
+const REST_MILLIS: u64 = 30_000;
+/// Load follows the master, and slowness may follow the load. This allows nine moves on the first day.
+const SLOW_BACKOFF: Backoff = Backoff::new(Duration::from_mins(5), Duration::from_hours(12));
+/// After this long without a move for slowness, the next one counts as the first.
+const SLOW_FORGOTTEN: Duration = Duration::from_hours(24);
+/// A switchover is given up this long after the master's lease has ended.
+const SWITCHOVER_MILLIS: u64 = 2000;
+
+/// The replacement of an impaired master.
+#[derive(Clone, Copy, Debug)]
+struct Move {
+    cause: Impairment,
+    to: BrokerId,
+}
+
+/// What is known of the master of one epoch.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Suspicion {
+    /// Since when a better member has been in sight, and since when the cause has been a stall.
+    since: Option<Moment>,
+    stalled_since: Option<Moment>,
+    switchover: Option<Move>,
+    /// When the last switchover began.
+    tried_at: Option<Moment>,
+    /// Why the master was deposed. It reports nothing wrong once it has stepped down.
+    pub(super) verdict: Option<Impairment>,
+}
+
+/// The recent moves for slowness, over all epochs.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SlowMoves {
+    /// When the last one began, and how many came before it.
+    last: Option<(Moment, u32)>,
+}
+
+impl SlowMoves {
+    /// Counts a move, unless it is too early for one.
+    fn admit(&mut self, now: Moment) -> bool {
+        let mut count = 0;
+        if let Some((at, earlier)) = self.last {
+            let rested = Duration::from_millis(now.since(at));
+            if rested < SLOW_BACKOFF.after(earlier) {
+                return false;
+            }
+            if rested < SLOW_FORGOTTEN {
+                count = earlier + 1;
+            }
+        }
+        self.last = Some((now, count));
+        true
+    }
+}
+
+impl Member {
+    fn health(&self) -> Option<HealthReport> {
+        self.report()?.health
+    }
+}
+
+impl ReplicaFacts {
+    /// What the member reports to be wrong with it.
+    #[must_use]
+    pub fn impairment(&self) -> Option<Impairment> {
+        self.member?.health?.impairment
+    }
+
+    fn delay_millis(&self) -> u64 {
+        let health = self.member.and_then(|report| report.health);
+        health.map_or(u64::MAX, |health| health.delay_millis)
+    }
+
+    /// Whether clients would be much better off with this member than with a master that suffers from `cause`.
+    fn is_better_than(&self, cause: Impairment) -> bool {
+        let is_unregistered = |own: Impairment| own.kind == ImpairmentKind::NoNameServer;
+        self.delay_millis().saturating_mul(BETTER_FACTOR) <= cause.millis
+            && self.member.is_some_and(|report| !report.storage_failed)
+            && (cause.kind.is_stall() || !self.impairment().is_some_and(is_unregistered))
+    }
+}
+
+/// Whether the last master was replaced for want of replicas, and this one has never reached any either.
+fn is_cut_everywhere(group: &BrokerGroup) -> bool {
+    let cause = group.history().last().and_then(|election| election.cause);
+    cause.is_some_and(|cause| cause.kind == ImpairmentKind::NoReplicas)
+        && group.log().confirmed.epoch < group.epoch()
+}
+
+fn is_old(since: Option<Moment>, now: Moment, millis: u64) -> bool {
+    since.is_some_and(|since| now.since(since) >= millis)
+}
+
+impl Watch {
+    /// Whether these rules apply: no member of the set, and no connected one, is Java's or of an older release.
+    pub(super) fn is_supervised(&self, group: &BrokerGroup) -> bool {
+        self.fencing
+            && self.members.iter().all(|(id, member)| {
+                let is_registered = group.replicas().get(id).is_some_and(|one| !one.replaced);
+                let counts = group.set().contains(id) || (is_registered && member.connected);
+                !counts || member.health().is_some()
+            })
+    }
+
+    fn master_health(&self) -> Option<HealthReport> {
+        self.members.get(&self.master()?)?.health()
+    }
+
+    /// The members that the master keeps in the set although they are behind.
+    pub(super) fn lagging(&self) -> Subset {
+        self.master_health().unwrap_or_default().lagging
+    }
+
+    /// Makes an election avoid impaired members where its rules leave a choice.
+    pub(super) fn avoid_impaired(
+        &self,
+        group: &BrokerGroup,
+        members: &mut BTreeMap<BrokerId, ReplicaFacts>,
+    ) {
+        let impairment = |id: BrokerId, facts: &ReplicaFacts| {
+            let is_master = Some(id) == group.master();
+            let verdict = self.suspicion.verdict.filter(|_| is_master);
+            verdict.or(facts.impairment())
+        };
+        if members.iter().all(|(id, it)| impairment(*id, it).is_none()) {
+            return;
+        }
+        evidence::rank_by(members, |id, facts| impairment(id, facts).is_some());
+        // A master that acknowledges alone has acknowledged every byte of the longest log.
+        if group.ack() == AckPolicy::Async {
+            return;
+        }
+        for (id, facts) in members {
+            let is_stalled = impairment(*id, facts).is_some_and(|one| one.kind.is_stall());
+            if let Some(report) = &mut facts.member {
+                report.storage_failed |= is_stalled;
+            }
+        }
+    }
+
+    /// The other members that can be expected to fence: they were just heard, and their volumes work.
+    fn responsive(
+        &self,
+        now: Moment,
+        group: &BrokerGroup,
+        settings: &Settings,
+    ) -> BTreeMap<BrokerId, ReplicaFacts> {
+        let is_recent = |member: &Member| now.since(member.heard_at) <= settings.lease_millis / 2;
+        let mut members = self.alive(now, group);
+        members.retain(|id, facts| {
+            Some(*id) != group.master()
+                && self.members.get(id).is_some_and(is_recent)
+                && facts.impairment().is_none_or(|one| !one.kind.is_stall())
+        });
+        members
+    }
+
+    fn can_elect_without_master(
+        &self,
+        asking: Asking<'_>,
+        group: &BrokerGroup,
+        settings: &Settings,
+    ) -> bool {
+        let responsive = self.responsive(asking.now, group, settings);
+        let mut outlook = self.outlook(asking.now, asking.group, group);
+        outlook.alive.retain(|id, _| responsive.contains_key(id));
+        // The master's newest confirm offset may be newer than the others' heartbeats.
+        let ballot = Ballot::new(group, &outlook, Guard::default());
+        ballot.healthy_winner().is_some()
+    }
+
+    /// The move that the present reports call for.
+    fn wanted_move(&self, step: &Step<'_>) -> Option<Move> {
+        let group = step.group;
+        let health = self.master_health()?;
+        let cause = health.impairment.filter(|_| self.is_supervised(group))?;
+        let mut better = self.responsive(step.now, group, step.settings);
+        better.retain(|_, facts| {
+            facts.is_better_than(cause) && facts.trust(group, self.confirmed) == LogTrust::Trusted
+        });
+        let would_help = match cause.kind {
+            // The successor will not reach this master either.
+            ImpairmentKind::NoReplicas => better.len() >= health.min_in_sync as usize,
+            ImpairmentKind::SlowVolume | ImpairmentKind::Starved => health.moves_when_slow,
+            ImpairmentKind::HungVolume | ImpairmentKind::NoNameServer => true,
+            ImpairmentKind::Unknown => false,
+        };
+        better.retain(|id, _| would_help && group.set().contains(id));
+        if !cause.kind.is_stall() {
+            // A master that works is not given up for one that would serve less.
+            let in_sync = health.lagging.complement(group.set(), group.set_epoch());
+            let start = self.members.get(&self.master()?)?.report()?.start;
+            better.retain(|id, facts| {
+                let is_whole = facts
+                    .member
+                    .is_some_and(|it| !it.damaged && it.start <= start);
+                is_whole && in_sync.contains(id)
+            });
+        }
+        let (to, _) = better.into_iter().min_by_key(|(_, facts)| {
+            let is_impaired = facts.impairment().is_some();
+            (is_impaired, facts.priority, Reverse(facts.max_offset))
+        })?;
+        Some(Move { cause, to })
+    }
+
+    /// Begins to replace a master that has been impaired for long enough.
+    pub(super) fn review_health(&mut self, step: &Step<'_>) {
+        let now = step.now;
+        if matches!(self.phase, Phase::Lost { .. }) || self.proposed {
+            return;
+        }
+        let wanted = self.wanted_move(step);
+        let stall = wanted.filter(|wanted| wanted.cause.kind.is_stall());
+        let suspicion = &mut self.suspicion;
+        suspicion.since = wanted.map(|_| suspicion.since.unwrap_or(now));
+        suspicion.stalled_since = stall.map(|_| suspicion.stalled_since.unwrap_or(now));
+        let Some(wanted) = wanted.filter(|wanted| self.has_lasted(step, wanted.cause)) else {
+            return;
+        };
+        // A master that acknowledges alone must first stop, so that a replica can get everything.
+        if stall.is_some() && step.group.ack() != AckPolicy::Async {
+            if self.can_elect_without_master(step.asking(), step.group, step.settings) {
+                self.depose(now, wanted.cause);
+            }
+            return;
+        }
+        let tried_at = self.suspicion.tried_at;
+        if self.phase == Phase::Holding
+            && tried_at.is_none_or(|at| now.since(at) >= REST_MILLIS)
+            && (!wanted.cause.kind.is_slowness() || self.slow_moves.admit(now))
+        {
+            self.suspicion.switchover = Some(wanted);
+            self.suspicion.tried_at = Some(now);
+        }
+    }
+
+    fn has_lasted(&self, step: &Step<'_>, cause: Impairment) -> bool {
+        let Suspicion {
+            since,
+            stalled_since,
+            ..
+        } = self.suspicion;
+        let (since, patience) = match cause.kind {
+            ImpairmentKind::NoReplicas if is_cut_everywhere(step.group) => {
+                (stalled_since, REST_MILLIS)
+            }
+            ImpairmentKind::NoNameServer => (since, NAME_SERVER_PATIENCE_MILLIS),
+            kind if kind.is_stall() => (stalled_since, STALL_PATIENCE_MILLIS),
+            _ => (since, SLOW_PATIENCE_MILLIS),
+        };
+        is_old(since, step.now, patience)
+    }
+
+    fn depose(&mut self, now: Moment, cause: Impairment) {
+        self.suspicion.verdict = Some(cause);
+        self.lose(now, LostReason::Stalled(cause.kind));
+    }
+
+    /// Takes the next step of a switchover that [`Self::review_health`] began.
+    pub(super) fn switch_over(&mut self, step: &Step<'_>, round: &mut u64) -> Option<Action> {
+        let Move { cause, to } = self.suspicion.switchover?;
+        let time_allowed = step.settings.lease_millis + SWITCHOVER_MILLIS;
+        let is_over = matches!(self.phase, Phase::Lost { .. })
+            || is_old(self.suspicion.tried_at, step.now, time_allowed);
+        if !is_over {
+            let trigger = Trigger::Designated(to);
+            match self.asked(step.asking(), step.group, step.settings, round, trigger) {
+                Asked::Wait(_) => return None,
+                Asked::Refuse(_) => {}
+                Asked::Propose(mut election) => {
+                    self.suspicion.switchover = None;
+                    election.cause = Some(cause);
+                    return Some(Action::Elect(election));
+                }
+            }
+        }
+        self.suspicion.switchover = None;
+        self.keep();
+        None
+    }
+
+    /// Whether `successor` lacks bytes that the master has acknowledged alone.
+    fn lacks_tail(&self, group: &BrokerGroup, successor: BrokerId) -> bool {
+        let end = |id: BrokerId| self.members.get(&id).map(|member| member.max_offset);
+        group.ack() == AckPolicy::Async && end(successor) < group.master().and_then(end)
+    }
+
+    /// Whether a switchover from an impaired master must wait for the last bytes. In other switchovers the tool
+    /// checks that, with the master's help.
+    pub(super) fn awaits_tail(&self, group: &BrokerGroup, election: &Election) -> bool {
+        let Trigger::Designated(successor) = election.trigger else {
+            return false;
+        };
+        let is_impaired = self
+            .master_health()
+            .is_some_and(|it| it.impairment.is_some());
+        (is_impaired || self.suspicion.switchover.is_some())
+            && election.policy.unclean == Unclean::Forbidden
+            && self.lacks_tail(group, successor)
+    }
+
+    /// A master whose volume hangs may never report that it has stopped for a switchover. Once its lease is over,
+    /// the others fence it instead.
+    pub(super) fn depose_if_hung(
+        &mut self,
+        asking: Asking<'_>,
+        group: &BrokerGroup,
+        settings: &Settings,
+        successor: BrokerId,
+    ) {
+        let master = self.master().and_then(|id| self.members.get(&id));
+        let master = master.filter(|master| master.heard_at > self.granted_until);
+        let cause = master.and_then(|master| master.health()?.impairment);
+        let Some(cause) = cause.filter(|cause| cause.kind == ImpairmentKind::HungVolume) else {
+            return;
+        };
+        let loses_nothing = !self.lacks_tail(group, successor)
+            && self.can_elect_without_master(asking, group, settings);
+        if loses_nothing || asking.policy.unclean == Unclean::Acknowledged {
+            self.depose(asking.now, cause);
+        }
+    }
+}

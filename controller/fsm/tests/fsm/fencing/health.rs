@@ -1,0 +1,111 @@
+//! What the leader makes of the members' reports of their health.
+
+use rmq_types::health::{HealthReport, Impairment, ImpairmentKind};
+
+use super::{QUORUM, World};
+
+const SLOW: Impairment = Impairment {
+    kind: ImpairmentKind::SlowVolume,
+    millis: 1000,
+};
+const HUNG: Impairment = Impairment {
+    kind: ImpairmentKind::HungVolume,
+    millis: 5000,
+};
+
+impl World {
+    /// This member reports the impairment, and the others are healthy.
+    fn impair(&mut self, victim: u64, impairment: Impairment) {
+        for (broker, member) in &mut self.members {
+            let impairment = Some(impairment).filter(|_| *broker == victim);
+            member.report.health = Some(HealthReport {
+                delay_millis: impairment.map_or(5, |it| it.millis),
+                impairment,
+                moves_when_slow: true,
+                ..HealthReport::default()
+            });
+        }
+    }
+
+    fn health(&mut self, broker: u64) -> &mut HealthReport {
+        self.member(broker).report.health.as_mut().unwrap()
+    }
+}
+
+#[test]
+fn a_slow_master_is_replaced_by_a_switchover_that_names_its_cause() {
+    let mut world = World::new(QUORUM);
+    world.impair(1, SLOW);
+    world.run(14_000);
+    assert_eq!(world.master(), Some(1));
+    world.run(2000);
+    assert_eq!(world.master(), Some(2));
+    let election = world.group().history().last().unwrap();
+    assert_eq!((election.planned, election.cause), (true, Some(SLOW)));
+}
+
+#[test]
+fn slowness_that_follows_the_master_moves_it_nine_times_in_a_day() {
+    let mut world = World::new(QUORUM);
+    for _ in 0..24 * 60 {
+        world.impair(world.master().unwrap(), SLOW);
+        world.run_in_steps(60_000, 2000);
+    }
+    assert_eq!(world.group().epoch().get(), 1 + 9);
+}
+
+#[test]
+fn turning_off_moves_for_slowness_leaves_those_for_stalls() {
+    for (impairment, master) in [(SLOW, 1), (HUNG, 2)] {
+        let mut world = World::new(QUORUM);
+        world.impair(1, impairment);
+        world.health(1).moves_when_slow = false;
+        world.run(20_000);
+        assert_eq!(world.master(), Some(master));
+    }
+}
+
+#[test]
+fn a_slow_master_stays_unless_a_member_is_four_times_as_fast() {
+    let mut world = World::new(QUORUM);
+    world.impair(1, SLOW);
+    world.health(2).delay_millis = 251;
+    world.health(3).delay_millis = 251;
+    world.run(20_000);
+    assert_eq!(world.master(), Some(1));
+    world.health(3).delay_millis = 250;
+    world.run(20_000);
+    assert_eq!(world.master(), Some(3));
+}
+
+#[test]
+fn a_slow_replica_is_elected_only_for_its_longer_log() {
+    for (end, winner) in [(1000, 3), (1010, 2)] {
+        let mut world = World::new(QUORUM);
+        world.impair(2, SLOW);
+        world.member(2).end = end;
+        world.kill(1);
+        world.run(5000);
+        assert_eq!(world.master(), Some(winner));
+    }
+}
+
+#[test]
+fn a_stalled_master_stays_while_the_others_are_too_few_for_an_election() {
+    let mut world = World::new(QUORUM);
+    world.impair(1, HUNG);
+    world.kill(3);
+    world.run(20_000);
+    assert_eq!(world.group().epoch().get(), 1);
+}
+
+#[test]
+fn a_stalled_master_stays_in_a_group_with_an_older_member() {
+    let mut world = World::new(QUORUM);
+    world.impair(1, HUNG);
+    world.member(3).report.health = None;
+    world.run(20_000);
+    assert_eq!(world.group().epoch().get(), 1);
+    let directive = world.member(1).answer.unwrap().directive.unwrap();
+    assert_eq!(directive.lagging, None);
+}

@@ -193,7 +193,9 @@ fn a_pair_moves_its_replica_and_then_its_master_beside_a_temporary_member() {
 
 #[test]
 fn every_move_ends_with_its_copies_whoever_is_killed_after_whichever_step() {
-    for mut run in SHAPES.into_iter().flat_map(moves_of) {
+    // Every third of the twenty still includes each shape and each kind of move.
+    let moves = SHAPES.into_iter().flat_map(moves_of);
+    for mut run in moves.step_by(rmq_testing::effort(3, 1)) {
         let old = run.volumes().remove(0);
         let ends = (0..200).any(|_| {
             for at in 0..run.group().pods.len() {

@@ -342,11 +342,6 @@ pub(super) const LATE: &[Promise] = &[
         lifecycle::confirmations,
     ),
     promise(
-        "scale-in-order",
-        "the official gRPC client keeps the order of its keys while a group with a backlog is removed",
-        order::scaled_in,
-    ),
-    promise(
         "lifecycle-order",
         "official clients keep the order of 1,000 keys from two groups to three to one, while the operator is killed",
         order::under_load,

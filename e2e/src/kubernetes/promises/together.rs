@@ -3,8 +3,9 @@
 use super::{
     Promise, attach, console, deletion, disks, drift, edits, emptied, faults, fence, first_cluster,
     full_disk, gateway, image, install, labels, lifecycle, loss, many_edits, masters, moves,
-    objects, on, operations, outside, overlap, promise, quorum, reads, refusals, refused_version,
-    replicas, report, routes, scale, security, stage, two, undelivered, under_load,
+    objects, on, operations, order, outside, overlap, promise, quorum, reads, refusals,
+    refused_version, replicas, report, routes, scale, security, stage, two, undelivered,
+    under_load,
 };
 
 /// Side by side; the short ones last, so that all lanes end together.
@@ -45,6 +46,11 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
         "roll-under-load",
         "the official Java client goes on while every pod is rolled from the earlier version to this one",
         under_load::new_version,
+    ),
+    promise(
+        "scale-in-order",
+        "the official gRPC client keeps the order of its keys while a group with a backlog is removed",
+        order::scaled_in,
     ),
     promise(
         "lifecycle-topics",

@@ -189,6 +189,11 @@ impl Cluster {
         self.await_other_broker(&[killed])
     }
 
+    /// The process of `rocketmq up`.
+    pub(crate) fn up_pid(&self) -> u32 {
+        self.up.pid()
+    }
+
     /// Does `work` while `up` is stopped, so that what ends is not started again meanwhile.
     pub(crate) fn while_up_sleeps<T>(
         &self,

@@ -46,8 +46,8 @@ enum Command {
     },
     /// Inject random faults into clusters of `rocketmq up`, and check that nothing is lost
     ///
-    /// Kills, pauses, power cuts, damaged volumes, lost controllers and closed connections, under a
-    /// light load. A cluster that fails keeps its folder, and the command that repeats it is printed.
+    /// Kills, pauses, power cuts, damaged, slow and hung volumes, lost controllers, broken links and wrong clocks,
+    /// under a light load. A cluster that fails keeps its folder, and the command that repeats it is printed.
     Campaign(CampaignOptions),
     /// Take clusters of `rocketmq up` through random changes, and check them against a model
     ///

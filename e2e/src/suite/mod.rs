@@ -23,6 +23,7 @@ mod order;
 mod quotas;
 mod security;
 mod sql;
+mod stalls;
 mod swap;
 pub(crate) mod table;
 pub mod unnoticed;
@@ -102,6 +103,8 @@ pub enum Suite {
     Unnoticed,
     /// Groups whose volumes are damaged and whose controllers are lost, and a short random campaign.
     Durability,
+    /// Slow and hung volumes, starved processes, partial links and wrong clocks.
+    Stalls,
     /// A cluster of an earlier commit, rolled to this code under load.
     Upgrade,
     /// Clusters that archive to MinIO, Garage and a folder, and are lost and restored.
@@ -265,6 +268,7 @@ impl Suite {
             Self::FailoverJava => names(failover::java::CASES),
             Self::Unnoticed => unnoticed::tests(),
             Self::Durability => names(durability::CASES),
+            Self::Stalls => names(stalls::TESTS),
             Self::Upgrade => names(durability::upgrade::CASES),
             Self::Archive => names(archive::CORE),
             Self::ArchiveOthers => names(archive::OTHERS),
@@ -313,6 +317,7 @@ impl Suite {
             | Self::Unnoticed
             | Self::Kill
             | Self::Durability
+            | Self::Stalls
             | Self::Upgrade
             | Self::Archive
             | Self::ArchiveOthers
@@ -412,6 +417,7 @@ impl Suite {
             Self::FailoverJava => failover::java::run(chosen)?,
             Self::Unnoticed => unnoticed::run(chosen)?,
             Self::Durability => durability::run(durability::CASES, chosen),
+            Self::Stalls => stalls::run(chosen),
             Self::Upgrade => durability::run_upgrade(chosen)?,
             Self::Archive => archive::run(archive::CORE, chosen),
             Self::ArchiveOthers => archive::run(archive::OTHERS, chosen),

@@ -121,6 +121,8 @@ const FAILOVER_JAVA: Step =
 const UNNOTICED: Step = Step::suite("default clients, failovers", "unnoticed");
 const DURABILITY: Step =
     Step::own_suite("volumes and controllers lost", "durability").in_turn(Turn::Alone);
+/// On a busy host its healthy members are slow too.
+const STALLS: Step = Step::suite("slow and hung servers", "stalls").in_turn(Turn::Exclusive);
 const UPGRADE: Step = Step::own_suite("upgrade under load", "upgrade").in_turn(Turn::Alone);
 const ARCHIVE: Step = Step::suite("archive and restore", "archive").in_turn(Turn::Alone);
 const ARCHIVE_OTHERS: Step =
@@ -233,6 +235,7 @@ const REST: &[Step] = &[
     SQL,
     SECURITY_OTHERS,
     LAPTOP,
+    STALLS,
     KUBERNETES_ALL,
     KUBERNETES_IPV6,
     IMAGE,
@@ -286,6 +289,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "failover" => &[PROGRAMS, FAILOVER, FAILOVER_NETWORK, FAILOVER_JAVA],
         "unnoticed" => &[PROGRAMS, UNNOTICED],
         "durability" => &[PROGRAMS, DURABILITY],
+        "stalls" => &[PROGRAMS, STALLS],
         "upgrade" => &[PROGRAMS, UPGRADE],
         "archive" => &[PROGRAMS, ARCHIVE, ARCHIVE_OTHERS],
         "retention" => &[PROGRAMS, RETENTION, RETENTION_OTHERS],
@@ -302,7 +306,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" if given_image() => &[PROGRAMS, KUBERNETES_SOAK],
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
-            "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, upgrade, archive, retention, \
+            "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, stalls, upgrade, archive, retention, \
              lifecycle, quotas, order, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, charts, kubernetes, kubernetes-soak, ci, rest and all"
         ),
     };

@@ -5,6 +5,7 @@
 //!
 //! **Invariant:** the script replaces itself with the binary, so `up` supervises the real process.
 
+use crate::process::output;
 use anyhow::Context as _;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -59,6 +60,17 @@ impl Launcher {
     /// The path from which to start `up`.
     pub(super) fn path(&self) -> PathBuf {
         self.folder.join("rocketmq")
+    }
+
+    /// Compiles the library that [stalls](super::stall) a process, and returns its path.
+    pub(super) fn build_preload(&self) -> anyhow::Result<PathBuf> {
+        let source = self.folder.join("preload.c");
+        let library = source.with_extension("so");
+        fs::write(&source, include_str!("stall/preload.c"))?;
+        let mut compiler = Command::new("cc");
+        compiler.args(["-shared", "-fPIC", "-pthread", "-o"]);
+        output(compiler.arg(&library).arg(source).arg("-ldl"))?;
+        Ok(library)
     }
 
     /// The installed binary.

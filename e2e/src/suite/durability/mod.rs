@@ -9,6 +9,7 @@ pub(super) mod earlier;
 mod launcher;
 mod relay;
 pub mod rig;
+pub(super) mod stall;
 mod timers;
 mod transactions;
 pub(super) mod upgrade;

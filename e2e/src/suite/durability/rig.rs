@@ -18,6 +18,7 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -33,6 +34,7 @@ const BURST: usize = 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::suite) struct Shape {
     pub(super) members: usize,
+    pub(super) min_in_sync: usize,
     /// Shorter leases and timeouts than the defaults.
     pub(super) short_timers: bool,
 }
@@ -40,10 +42,12 @@ pub(in crate::suite) struct Shape {
 impl Shape {
     pub(super) const TWO: Self = Self {
         members: 2,
+        min_in_sync: 1,
         short_timers: false,
     };
     pub(in crate::suite) const THREE: Self = Self {
         members: 3,
+        min_in_sync: 1,
         short_timers: false,
     };
 
@@ -51,6 +55,10 @@ impl Shape {
     /// several of them and a folder is copied quickly.
     pub(in crate::suite) fn manifest_with(self, fields: &str, keys: &str) -> String {
         let replicas = self.members - 1;
+        let replication = match self.min_in_sync {
+            1 => String::new(),
+            count => format!("replication: {{ack: Quorum, minInSync: {count}}}, "),
+        };
         let (failover, timers) = if self.short_timers {
             (
                 "masterLease: 1s, detectTimeout: 2s",
@@ -61,7 +69,7 @@ impl Shape {
         };
         manifest(&format!(
             "controller: {{replicas: 3, failover: {{{failover}}}}}, \
-             brokers: {{groups: 1, replicasPerGroup: {replicas}, config: {{\
+             brokers: {{groups: 1, replicasPerGroup: {replicas}, {replication}config: {{\
              mappedFileSizeCommitLog: '131072', mappedFileSizeConsumeQueue: '20000', \
              maxMessageSize: '16384', maxHashSlotNum: '1000', maxIndexNum: '20000'{timers}{keys}}}}}{fields}"
         ))
@@ -101,9 +109,26 @@ impl Rig {
         binary: &Path,
         prepare: impl FnOnce(&mut Group) -> anyhow::Result<T>,
     ) -> anyhow::Result<(Self, T)> {
+        Self::launch(manifest, binary, Preload::Nothing, prepare)
+    }
+
+    /// Starts a cluster whose processes can be [stalled](super::stall).
+    pub(in crate::suite) fn start_preloaded(manifest: &str, binary: &Path) -> anyhow::Result<Self> {
+        let (rig, ()) = Self::launch(manifest, binary, Preload::Stalls, |group| {
+            group.create_topic()
+        })?;
+        Ok(rig)
+    }
+
+    fn launch<T>(
+        manifest: &str,
+        binary: &Path,
+        preload: Preload,
+        prepare: impl FnOnce(&mut Group) -> anyhow::Result<T>,
+    ) -> anyhow::Result<(Self, T)> {
         let root = tempfile::tempdir().context("no temporary folder")?;
         fs::write(root.path().join("manifest.yaml"), manifest)?;
-        let (mut group, launcher) = up(root, binary)?;
+        let (mut group, launcher) = up(root, binary, preload)?;
         group.cluster.keep_data();
         let kept = format!("logs and data: {}", group.cluster.root().display());
         let prepared = prepare(&mut group).context(kept)?;
@@ -130,7 +155,7 @@ impl Rig {
         self.run.stop_load()?;
         self.note("stop the cluster");
         let root = self.run.group.cluster.stop()?;
-        let (group, launcher) = up(root, binary)?;
+        let (group, launcher) = up(root, binary, Preload::Nothing)?;
         Self::on(group, launcher, self.run.shared)
     }
 
@@ -400,11 +425,22 @@ impl Rig {
     }
 }
 
-fn up(root: TempDir, binary: &Path) -> anyhow::Result<(Group, Launcher)> {
+/// The library that is loaded into every process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Preload {
+    Nothing,
+    Stalls,
+}
+
+fn up(root: TempDir, binary: &Path, preload: Preload) -> anyhow::Result<(Group, Launcher)> {
     let launcher = Launcher::new(root.path(), binary)?;
     let manifest = root.path().join("manifest.yaml");
     let arguments = ["--restart-wait-max", "1"];
-    let cluster = Cluster::up_in(root, &launcher.path(), &manifest, &arguments)?;
+    let mut command = Command::new(launcher.path());
+    if preload == Preload::Stalls {
+        command.env("LD_PRELOAD", launcher.build_preload()?);
+    }
+    let cluster = Cluster::up_by(command, root, &manifest, &arguments)?;
     launcher.take_over()?;
     Ok((Group::of(cluster, launcher.binary())?, launcher))
 }

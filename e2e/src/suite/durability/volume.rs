@@ -99,7 +99,7 @@ pub(super) fn log_end(data: &Path) -> u64 {
 }
 
 /// The offset of the first file of the log.
-pub(super) fn log_start(data: &Path) -> Option<u64> {
+pub(in crate::suite) fn log_start(data: &Path) -> Option<u64> {
     log_files(data).first().map(|(start, _)| *start)
 }
 

@@ -4,12 +4,14 @@
 //! damaged only after another member's log was seen to reach the newest acknowledged message.
 
 use super::super::rig::{LIMIT, Rig};
+use super::super::stall::{Stalled, await_live};
 use super::super::volume::{self, Stored};
 use super::plan::{Controllers, Damage, Round};
 use super::scenarios;
 use crate::poll::until_done;
 use crate::suite::fixtures::chance::Chance;
 use anyhow::Context as _;
+use rmq_net::CLIENT_TIMEOUT;
 use rmq_testing::Flush;
 use rustix::process::Signal;
 use std::path::PathBuf;
@@ -69,6 +71,19 @@ impl Injector<'_> {
         match round {
             Round::FreezeMember { member, millis } => freeze(&names[*member], *millis)?,
             Round::FreezeLeader { millis } => freeze(&rig.group().leading_controller()?, *millis)?,
+            Round::Stall {
+                member,
+                stall,
+                millis,
+                until_live,
+            } => {
+                let fault = Stalled::begin(rig, &names[*member], *stall)?;
+                park_timeout(Duration::from_millis(*millis));
+                if *until_live {
+                    await_live(rig, CLIENT_TIMEOUT)?;
+                }
+                fault.end()?;
+            }
             Round::CloseLinks { times } => {
                 for _ in 0..*times {
                     rig.close_links(|| self.chance.below(4) > 0);

@@ -1,13 +1,15 @@
 //! A seeded random campaign of faults against `rocketmq up`.
 //!
 //! **Invariant:** each cluster has a seed of its own, which repeats its faults and their order, though
-//! not the timing of its processes. After every round the group must take sends again with no command.
+//! not the timing of its processes. After every round the group must take sends again with no command,
+//! and so it must while one member is stalled.
 
 mod inject;
 mod plan;
 mod scenarios;
 
 use super::rig::Rig;
+use super::stall::DELETE_AT_ANY_HOUR;
 use crate::cluster::program;
 use crate::lanes::side_by_side;
 use crate::suite::fixtures::chance::{self, Chance};
@@ -134,7 +136,8 @@ fn play(plan: &Plan, done: impl Fn(&Round)) -> anyhow::Result<String> {
             "seed {seed}, {faults} faults, {spared} last copies spared"
         ))
     };
-    let judged = Rig::start(plan.shape, &program()?).and_then(|rig| rig.judge(rounds));
+    let manifest = plan.shape.manifest_with("", DELETE_AT_ANY_HOUR);
+    let judged = Rig::start_preloaded(&manifest, &program()?).and_then(|rig| rig.judge(rounds));
     let faults = faults.min(FAULTS_PER_CLUSTER);
     judged.with_context(|| format!("{drawn} rmq-e2e campaign --seed {seed} --faults {faults}"))
 }

@@ -4,6 +4,7 @@
 //! longest log, so one intact copy of every acknowledged message remains.
 
 use super::super::rig::Shape;
+use super::super::stall::{HOURS_PER_YEAR, Peers, Stall};
 use crate::suite::fixtures::chance::Chance;
 use rmq_testing::Variant;
 
@@ -63,6 +64,14 @@ pub(super) enum Round {
     FreezeLeader {
         millis: u64,
     },
+    /// One member is alive and not working, which leaves enough healthy ones.
+    Stall {
+        member: usize,
+        stall: Stall,
+        millis: u64,
+        /// The fault then stays until sends succeed. Otherwise it may end in the middle of a failover.
+        until_live: bool,
+    },
     /// The member's volume is above its limit until it has deleted unexpired files.
     LackOfRoom {
         member: usize,
@@ -110,6 +119,17 @@ impl Round {
             }
             Self::Blackout { controllers } => (vec![Some("power cut of all")], *controllers),
             Self::FreezeMember { .. } | Self::FreezeLeader { .. } => (vec![Some("pause")], None),
+            Self::Stall { stall, .. } => {
+                let kind = match stall {
+                    Stall::SlowFlushes { .. } => "slow volume",
+                    Stall::HungFlushes | Stall::HungVolume => "hung volume",
+                    Stall::Starved => "starved process",
+                    Stall::Frozen => "pause",
+                    Stall::CutFrom(_) => "partial link",
+                    Stall::ClockStep { .. } => "clock step",
+                };
+                (vec![Some(kind)], None)
+            }
             Self::RestoreControllers => (vec![Some("controllers restored")], None),
             Self::LackOfRoom { .. } => (vec![Some("volume short of room")], None),
             Self::CloseLinks { .. } => (vec![Some("clean closes")], None),
@@ -144,6 +164,7 @@ impl Plan {
             seed,
             shape: Shape {
                 members: if seed % 3 == 2 { 2 } else { 3 },
+                min_in_sync: if seed % 3 == 1 { 2 } else { 1 },
                 short_timers: true,
             },
             relayed: seed % 2 == 1,
@@ -164,6 +185,34 @@ impl Plan {
         self.rounds.iter().map(|round| round.faults().len()).sum()
     }
 
+    fn stall(&self, chance: &mut Chance) -> Round {
+        let stall = match chance.below(10) {
+            0 => Stall::SlowFlushes {
+                millis: chance.pick(&[100, 300, 1000]),
+            },
+            1 => Stall::HungFlushes,
+            2 | 3 => Stall::HungVolume,
+            4 => Stall::Starved,
+            5 => Stall::Frozen,
+            6 => Stall::ClockStep {
+                hours: chance.pick(&[8, 120, 2 * HOURS_PER_YEAR]) * chance.pick(&[1, -1]),
+            },
+            7 => Stall::CutFrom(Peers::Members),
+            _ => Stall::CutFrom(chance.pick(&[
+                Peers::OneMember,
+                Peers::Controllers,
+                Peers::NameServers,
+            ])),
+        };
+        Round::Stall {
+            // The master twice as often as a replica.
+            member: chance.index(self.shape.members + 1).saturating_sub(1),
+            stall,
+            millis: 500 + chance.below(12_000),
+            until_live: chance.below(4) > 0,
+        }
+    }
+
     fn round(&self, chance: &mut Chance) -> Round {
         let all = [
             Controllers::KillLeader,
@@ -172,7 +221,7 @@ impl Plan {
         ];
         let controllers = (chance.below(5) < 2).then(|| chance.pick(&all));
         let millis = 200 + chance.below(3500);
-        match chance.below(23) {
+        match chance.below(32) {
             0..=2 if self.relayed => Round::CloseLinks {
                 times: 1 + chance.below(4),
             },
@@ -191,13 +240,15 @@ impl Plan {
             8 => Round::LackOfRoom {
                 member: chance.index(self.shape.members),
             },
-            20 => Round::EmptyNewcomer,
+            // It needs a master that acknowledges alone.
+            20 if self.shape.min_in_sync == 1 => Round::EmptyNewcomer,
             21 => Round::RunAlone {
                 member: 1 + chance.index(self.shape.members - 1),
             },
             22 => Round::AbandonedRequests {
                 client_closes: chance.below(2) == 0,
             },
+            23.. => self.stall(chance),
             _ => {
                 let mut members: Vec<usize> = (0..self.shape.members).collect();
                 chance.shuffle(&mut members);
@@ -242,6 +293,6 @@ mod tests {
     fn five_hundred_faults_hold_every_kind() {
         let rounds = (0..20).flat_map(|seed| Plan::new(seed, 25).rounds);
         let kinds: BTreeSet<_> = rounds.flat_map(|round| round.faults()).collect();
-        assert_eq!(kinds.len(), 20, "{kinds:?}");
+        assert_eq!(kinds.len(), 25, "{kinds:?}");
     }
 }

@@ -1,0 +1,123 @@
+//! The suite `stalls`: servers that are alive and not working.
+//!
+//! **Invariant:** every test has a cluster of its own with the default timers, and ends with the history checker. A
+//! fault lasts until its outcome has been seen. Times are printed, and only their generous bounds are judged.
+
+mod cases;
+mod stage;
+
+use super::durability::stall::{Peers, Stall};
+use super::{Case, Chosen};
+use stage::Kind::{self, Pair, Production};
+
+type Play = fn(Kind) -> anyhow::Result<String>;
+
+pub(super) const TESTS: &[(&str, Kind, Play)] = &[
+    (
+        "production: a master whose flushes hang is replaced",
+        Production,
+        |kind| cases::replaced(kind, Stall::HungFlushes),
+    ),
+    (
+        "production: a master whose volume hangs is replaced",
+        Production,
+        |kind| cases::replaced(kind, Stall::HungVolume),
+    ),
+    (
+        "pair: a master whose volume hangs is replaced",
+        Pair,
+        |kind| cases::replaced(kind, Stall::HungVolume),
+    ),
+    (
+        "production: a master that is cut from its replicas is replaced",
+        Production,
+        |kind| cases::replaced(kind, Stall::CutFrom(Peers::Members)),
+    ),
+    (
+        "pair: a master that is cut from its replica goes on alone",
+        Pair,
+        cases::goes_on_alone,
+    ),
+    (
+        "production: a master that is cut from all NameServers is replaced",
+        Production,
+        cases::cut_from_name_servers,
+    ),
+    (
+        "production: a switchover moves a hung master",
+        Production,
+        cases::switchover,
+    ),
+    (
+        "pair: a switchover moves a hung master",
+        Pair,
+        cases::switchover,
+    ),
+    (
+        "production: SIGTERM moves a hung master",
+        Production,
+        cases::sigterm,
+    ),
+    ("pair: SIGTERM moves a hung master", Pair, cases::sigterm),
+    (
+        "production: a master with slow flushes hands over and fails no send",
+        Production,
+        |kind| cases::hands_over(kind, cases::SLOW_FLUSHES),
+    ),
+    (
+        "production: a starved master hands over and fails no send",
+        Production,
+        |kind| cases::hands_over(kind, Stall::Starved),
+    ),
+    (
+        "pair: a starved master hands over and fails no send",
+        Pair,
+        |kind| cases::hands_over(kind, Stall::Starved),
+    ),
+    (
+        "production: slow flushes on every volume cause no election",
+        Production,
+        cases::all_slow,
+    ),
+    (
+        "pair: slow flushes on every volume cause no election",
+        Pair,
+        cases::all_slow,
+    ),
+    (
+        "production: stalls of two seconds cause no election",
+        Production,
+        cases::short_stalls,
+    ),
+    (
+        "pair: stalls of two seconds cause no election",
+        Pair,
+        cases::short_stalls,
+    ),
+    (
+        "pair: clients start through the proxy while a NameServer is frozen",
+        Pair,
+        |kind| cases::clients_start(kind, 1, &["namesrv-0"]),
+    ),
+    (
+        "pair: clients start through the proxy while another group is frozen",
+        Pair,
+        // Both members, or a failover would end the fault before the clients start.
+        |kind| cases::clients_start(kind, 2, &["broker-1-0", "broker-1-1"]),
+    ),
+    (
+        "production: one wrong clock deletes and skips nothing",
+        Production,
+        cases::wrong_clocks,
+    ),
+    (
+        "pair: one wrong clock deletes and skips nothing",
+        Pair,
+        cases::wrong_clocks,
+    ),
+];
+
+/// One at a time: a test beside another would have members that are slow by accident.
+pub(super) fn run(chosen: &Chosen) -> Vec<Case> {
+    chosen.in_turn(TESTS, |(_, kind, play)| play(*kind))
+}

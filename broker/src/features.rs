@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::{
     archive::Archive,
+    clock::RecordFile,
     delay::Delays,
     forward::Forwarding,
     integrity::Integrity,
@@ -46,6 +47,7 @@ pub(crate) struct Features {
     pub(crate) cut_overs: Arc<CutOvers>,
     pub(crate) integrity: Arc<Integrity>,
     pub(crate) forwarding: Arc<Forwarding>,
+    pub(crate) clock_file: RecordFile,
     /// Queues of topics on all brokers.
     pub(crate) routes: Routes,
     /// The last run of the housekeeping loop.
@@ -64,6 +66,8 @@ impl Features {
         let shared = &self.shared;
         // The last write of a stop waits for one that still runs.
         let _one_at_a_time = shared.tables.writing();
+        self.clock_file
+            .save(shared.process.clock.agreement().record());
         self.integrity.count_tails(&shared.store);
         let mark = replication::mark(shared);
         let mut written = true;

@@ -9,6 +9,7 @@ mod app;
 mod archive;
 mod census;
 mod clients;
+mod clock;
 pub mod config;
 mod delay;
 mod error;

@@ -14,7 +14,7 @@ use rmq_controller_fsm::{
 };
 use rmq_net::{Client, Connection, admission::Admission};
 use rmq_raft::{Leadership, Node, NotConfirmed};
-use rmq_types::{Clock, Moment, Timestamp};
+use rmq_types::{AgreedClock, Clock, Moment, Timestamp};
 use tokio::sync::Notify;
 
 use crate::{
@@ -44,7 +44,8 @@ pub(crate) struct Core {
     pub(crate) due: Notify,
     /// Has the leader tick once more although all groups were calm.
     pub(crate) news: Notify,
-    clock: Arc<dyn Clock>,
+    /// Brokers check their own clocks against it.
+    pub(crate) clock: AgreedClock,
     started: Instant,
     lead: Mutex<Option<Lead>>,
     heard: Mutex<LastHeard>,
@@ -77,7 +78,7 @@ impl Core {
             releases: Releases::default(),
             due: Notify::new(),
             news: Notify::new(),
-            clock,
+            clock: AgreedClock::trusting(clock),
             started: Instant::now(),
             lead: Mutex::default(),
             heard: Mutex::default(),
@@ -91,6 +92,7 @@ impl Core {
 
     /// The time for people.
     pub(crate) fn wall(&self) -> Timestamp {
+        self.clock.review(&[]);
         self.clock.now()
     }
 

@@ -15,6 +15,7 @@ use rmq_archive::{
     Storage, StorageError, Writer, at_once,
 };
 use rmq_protocol::message::{Record, body_crc};
+use rmq_protocol::retention::AgreedTime;
 
 const HOUR: i64 = 3_600_000;
 const DAY: i64 = 24 * HOUR;
@@ -119,12 +120,22 @@ impl Group<'_> {
 
     async fn publish(&mut self) -> Outcome {
         let (storage, writer, now) = (&self.storage, &mut self.writer, self.now);
-        writer.publish(storage, self.policy, now).await?;
+        writer
+            .publish(storage, self.policy, AgreedTime::assumed(now))
+            .await?;
         while now % HOUR == 0 && writer.sweep(storage).await? > 0 {}
         loop {
-            match writer.compact(storage, now).await?.next {
+            match writer
+                .compact(storage, AgreedTime::assumed(now))
+                .await?
+                .next
+            {
                 Next::Idle => return Ok(()),
-                Next::Publish => writer.publish(storage, self.policy, now).await?,
+                Next::Publish => {
+                    writer
+                        .publish(storage, self.policy, AgreedTime::assumed(now))
+                        .await?
+                }
                 Next::Delete => writer.delete_garbage(storage).await.map(drop)?,
                 Next::Continue | Next::Copy => {}
             }

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
+use rmq_protocol::retention::AgreedTime;
 
 use crate::{
     ArchiveError, Base, DeletedTopic, Entry, Head, Line, Lineage, Place, Policy, Storage, Volume,
@@ -260,9 +261,10 @@ impl Writer {
         &mut self,
         storage: &impl Storage,
         policy: Policy,
-        now: i64,
+        now: AgreedTime,
     ) -> Result<(), ArchiveError> {
-        let horizon = now - policy.window_millis - policy.grace_millis;
+        let horizon = now.cutoff(policy.window_millis + policy.grace_millis);
+        let now = now.stamp();
         self.update_ledger(now);
         let awaits_copy = self.origin().is_some();
         let head = &mut self.head;

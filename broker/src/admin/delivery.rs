@@ -151,7 +151,10 @@ fn pulled(shared: &Shared, header: &GetDelivery<'_>, committed: i64) -> QueueDel
     let (topic, group) = (&*header.topic, &*header.consumer_group);
     let pulled = offsets.pulled(topic, group, header.queue_id).unwrap_or(0);
     let queue = (topic.to_owned(), header.queue_id);
-    let holder = shared.sessions.locks().holder(shared.now(), group, &queue);
+    let holder = shared
+        .sessions
+        .locks()
+        .holder(shared.steady(), group, &queue);
     QueueDelivery {
         oldest: committed,
         ordered: holder.map(|client_id| OrderedHead {

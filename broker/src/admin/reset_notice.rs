@@ -18,7 +18,7 @@ use crate::shared::Shared;
 const PULL_WAIT: Duration = Duration::from_secs(3);
 
 pub(super) fn schedule(shared: &Arc<Shared>, topic: &str, group: &str, reset: ResetOffsetBody) {
-    if !shared.sessions.locks().is_held(shared.now(), group) {
+    if !shared.sessions.locks().is_held(shared.steady(), group) {
         return;
     }
     let (weak, topic, group) = (Arc::downgrade(shared), topic.to_owned(), group.to_owned());
@@ -36,7 +36,7 @@ fn notify(shared: &Shared, topic: &str, group: &str, reset: ResetOffsetBody) {
     for (queue, offset) in reset.offset_table {
         let key = (topic.to_owned(), queue.queue_id);
         if offsets.reset_pending(topic, group, queue.queue_id) == (true, Some(offset))
-            && let Some(client) = shared.sessions.locks().holder(shared.now(), group, &key)
+            && let Some(client) = shared.sessions.locks().holder(shared.steady(), group, &key)
         {
             by_client
                 .entry(client)

@@ -11,7 +11,7 @@ use rmq_protocol::{
     retention::{ATTRIBUTE, Retention},
 };
 use rmq_store::Boundary;
-use rmq_types::{Timestamp, system};
+use rmq_types::{AgreedTime, Timestamp, system};
 
 use crate::{
     features::Features,
@@ -55,7 +55,7 @@ fn users_topics(tables: &Tables) -> Vec<Arc<TopicConfig>> {
 /// What memory knows of these topics.
 fn listed(features: &Features, topics: &[Arc<TopicConfig>]) -> Vec<TopicRetention> {
     let settings = features.shared.settings.get();
-    let (usages, now) = (features.archive.usages(), features.shared.now().millis());
+    let (usages, now) = (features.archive.usages(), features.shared.agreed());
     let describe = |config: &Arc<TopicConfig>| {
         let (name, attributes) = (&config.topic_name, &config.attributes);
         let in_force = retention::in_force(name, attributes, &settings);
@@ -124,7 +124,8 @@ pub(crate) fn preview(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         frees_space: settings.has_archive() && current.is_some() && millis(next) < millis(current),
         ..RetentionPreview::default()
     };
-    let now = shared.now().millis();
+    // A preview counts what goes once the time is confirmed.
+    let now = AgreedTime::assumed(shared.now().millis());
     let cutoff = next.map(|it| Timestamp::from_millis(it.cutoff(now)));
     let counts = shared.ask_queues(|queues| count(shared, queues, &topics, cutoff))?;
     (preview.removed_messages, preview.kept_messages) = counts;

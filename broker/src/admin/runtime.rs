@@ -13,6 +13,7 @@ use rmq_protocol::{
 use rmq_types::{Timestamp, build, system};
 
 use crate::{
+    clock,
     features::Features,
     forward, replication,
     shared::{Answer, Call, Capability, Failure, Shared, success},
@@ -134,6 +135,9 @@ fn times(shared: &Shared, table: &mut Table) {
     let seconds = now.since(shared.process.started_at).max(0) / 1000;
     let (days, hours) = (seconds / 86_400, seconds / 3600 % 24);
     let (minutes, rest) = (seconds / 60 % 60, seconds % 60);
+    for (key, value) in clock::runtime(&shared.process.clock) {
+        table.put(key, value);
+    }
     table.put("bootTimestamp", shared.process.started_at.millis());
     table.put(
         "runtime",

@@ -22,6 +22,7 @@ use rmq_types::Clock;
 use tokio::task::JoinSet;
 
 use crate::{
+    clock,
     config::{
         Settings,
         startup::{apply_earlier_changes, check, identity, wanted_address},
@@ -113,12 +114,16 @@ impl Broker {
         let forwards = settings.forward_to_master && !members.is_empty();
         let early = forwards.then(|| bind(&settings)).transpose()?;
         if forwards {
-            tasks.spawn(forward::search_until_role(Arc::clone(&forwarding), members));
+            tasks.spawn(forward::search_until_role(
+                Arc::clone(&forwarding),
+                members.clone(),
+            ));
         }
+        let clock = Box::pin(clock::start(clock, &settings, &forwarding.tls, members)).await;
         let opening = Opening {
             settings,
             identity,
-            clock,
+            clock: Arc::new(clock),
             options,
             arrivals: Arc::new(Arrivals::new(starting, &io)),
             forwarding: Arc::clone(&forwarding),
@@ -146,6 +151,7 @@ impl Broker {
         tasks.spawn(register::run(Arc::clone(&shared), client.clone(), asks));
         tasks.spawn(Arc::clone(&features.deletions).run());
         tasks.spawn(Arc::clone(&features.kv_backup).run());
+        tasks.spawn(clock::watch(Arc::clone(&shared)));
         tasks.spawn(upkeep::run(Arc::clone(&features)));
         tasks.spawn(integrity::scrub(Arc::clone(&features.integrity)));
         tasks.spawn(integrity::repair(Arc::clone(&features.integrity)));

@@ -9,7 +9,7 @@ use std::{
 use rmq_net::{Client, ClientOptions, tls::Tls};
 use rmq_protocol::{body::TopicConfig, message::UniqueIds};
 use rmq_store::{FlushMode, MessageStore, StoreOptions, container_memory};
-use rmq_types::{Clock, Timestamp, system};
+use rmq_types::{AgreedClock, Timestamp, system};
 use tokio::sync::mpsc;
 
 use super::{listener::Arrivals, local_time};
@@ -17,6 +17,7 @@ use crate::{
     admin,
     archive::{self, Archive, ArchiveReads},
     census::Census,
+    clock::RecordFile,
     config::{
         self, FlushDiskType, Identity, LiveSettings, Settings, parse_addresses, parse_levels,
         tuning,
@@ -97,7 +98,7 @@ pub(super) fn store_options(
 pub(super) struct Opening {
     pub(super) settings: Settings,
     pub(super) identity: Identity,
-    pub(super) clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<AgreedClock>,
     pub(super) options: StoreOptions,
     pub(super) arrivals: Arc<Arrivals>,
     pub(super) forwarding: Arc<Forwarding>,
@@ -143,7 +144,7 @@ fn assemble(
     static_topics::check_absent(&options.root)?;
     let memory_window =
         options.memory_bytes / 100 * settings.access_message_in_memory_max_ratio.get() as u64;
-    let (store, report) = MessageStore::open(
+    let (store, report) = MessageStore::open_with(
         options,
         Arc::<Arrivals>::clone(&arrivals),
         Arc::clone(&clock),
@@ -180,7 +181,7 @@ fn assemble(
     let (ip, pid) = (identity.address.ip(), std::process::id());
 
     let shared = Arc::new(Shared {
-        access: Access::open(&settings, &forwarding.tls, &folder, Arc::clone(&clock))?,
+        access: Access::open(&settings, &forwarding.tls, &folder, clock.clone())?,
         tables: Tables::open(&folder, topics, store.clone(), logs_changes)?,
         store,
         reads: Reads {
@@ -319,6 +320,7 @@ fn open_features(
         cut_overs,
         integrity: Arc::new(Integrity::open(shared.clone(), folder)),
         forwarding,
+        clock_file: RecordFile::of(&shared.settings.get()),
         pulse: Instant::now().into(),
         routes: Routes::new(Client::secured(shared.peers.tls.client_security())),
     }))

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use rmq_archive::Base;
 use rmq_store::{MessageStore, StoreOptions};
-use rmq_types::{CommitLogOffset, SystemClock, Timestamp, system};
+use rmq_types::{AgreedClock, CommitLogOffset, SystemClock, Timestamp, system};
 
 use super::open::{Opening, open_offline, store_options};
 use crate::{
@@ -62,7 +62,7 @@ fn open(settings: &Settings) -> Result<Arc<Features>, StartError> {
         forwarding: Arc::new(Forwarding::new(&settings, tls)),
         settings,
         identity,
-        clock: Arc::new(SystemClock),
+        clock: Arc::new(AgreedClock::start(Arc::new(SystemClock), None, &[])),
         options,
         arrivals: Arc::default(),
     })

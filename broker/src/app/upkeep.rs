@@ -33,7 +33,7 @@ pub(crate) async fn run(features: Arc<Features>) {
     let mut writing: Option<JoinHandle<()>> = None;
     loop {
         tempo.fade();
-        let now = shared.now();
+        let now = shared.steady();
         let next_pull = features.pulls.expire(now);
         answer_overdue(shared);
         features.integrity.check(&shared.store);
@@ -58,13 +58,13 @@ pub(crate) async fn run(features: Arc<Features>) {
         }
         if writing.is_none() && features.shared.tables.offsets().has_new_start() {
             let shared = Arc::clone(&features.shared);
-            let save = move || shared.tables.offsets().save_starts(now);
+            let save = move || shared.tables.offsets().save_starts(shared.now());
             writing = Some(tokio::task::spawn_blocking(save));
         }
         if Instant::now() >= slow_due {
             slow_due = (slow_due + SLOW).max(Instant::now() + SLOW / 2);
             expire(&features.shared);
-            features.shared.stats.sample(now);
+            features.shared.stats.sample(shared.now());
         }
         if next_pull.is_some_and(|at| at <= now.plus_millis(REST.as_millis() as i64))
             || shared.writes.parked.len() + shared.process.workers.queued() > 0
@@ -79,7 +79,7 @@ pub(crate) async fn run(features: Arc<Features>) {
 
 /// Answers the sends whose time is up, and sends the notices that were postponed.
 fn answer_overdue(shared: &Arc<Shared>) {
-    let late = shared.writes.parked.take_expired(shared.now());
+    let late = shared.writes.parked.take_expired(shared.steady());
     if !late.is_empty() {
         commit::answer_late(shared, late);
     }
@@ -104,7 +104,7 @@ fn expire(shared: &Arc<Shared>) {
     shared.sessions.producers().expire(now, silent);
     let mut locks = shared.sessions.locks();
     // Without the record, the next master would give a client that is gone another lock period.
-    for change in locks.expire(now) {
+    for change in locks.expire(shared.steady()) {
         replication::record_locks(shared, &change);
     }
 }

@@ -178,7 +178,9 @@ impl<'a> Compaction<'a> {
         if !self.brief(writer) {
             return Ok(Next::Idle.into());
         }
-        let step = writer.compact(storage, self.now()).await?;
+        let step = writer
+            .compact(storage, self.archive.shared.agreed())
+            .await?;
         // Before the head that would release an origin.
         Box::pin(self.takeover.search_if_due(storage, writer)).await;
         Ok(step)

@@ -41,7 +41,7 @@ impl Archive {
     /// Whether a listed topic has history, and still retains what was stored at `time`.
     fn retains(&self, time: i64, tally: &Tally<'_>) -> bool {
         let shared = &self.shared;
-        let age = shared.now().millis().saturating_sub(time);
+        let age = shared.agreed().age_of(time);
         let topics = retained_topics(&shared.tables, &shared.settings.get());
         topics.iter().any(|(topic, millis)| {
             tally.covers(topic) && age < *millis && has_history(shared, topic, *millis)

@@ -240,7 +240,7 @@ pub(super) fn has_history(shared: &Shared, topic: &str, millis: i64) -> bool {
         .map_or(0, |it| it.read_queue_nums);
     let mut queues = (0..count.unsigned_abs()).chain(shared.store.queues(topic));
     queues.any(|id| queue_start(shared, topic, id) > 0)
-        && !volume_reaches_back_to(&shared.store, shared.now().millis() - millis)
+        && !volume_reaches_back_to(&shared.store, shared.agreed().cutoff(millis))
 }
 
 /// The first few topics, for an error.

@@ -54,6 +54,10 @@ pub(super) fn by_default(shared: &Shared, before: i64) -> EndedRetentions {
 pub(super) fn within_window(shared: &Shared, all: &EndedRetentions) -> EndedRetentions {
     let policy = shared.settings.get().archive_policy();
     let mut ended = all.clone();
-    ended.expire(shared.now().millis() - policy.window_millis - policy.grace_millis);
+    ended.expire(
+        shared
+            .agreed()
+            .cutoff(policy.window_millis + policy.grace_millis),
+    );
     ended
 }

@@ -80,7 +80,7 @@ impl<'a> Takeover<'a> {
     ) -> Result<(), ArchiveError> {
         let Archive { shared, table, .. } = self.archive;
         let (memory, settings, now) = (table.memory(), shared.settings.get(), self.now());
-        writer.salvage(storage, now).await?;
+        writer.salvage(storage, shared.agreed()).await?;
         self.track_if_due(storage).await;
         let has_archived = memory.moved_from.is_some() || table.get().archived_offset > 0;
         // A restore has named its source, and a drill in the same bucket must not take that place.
@@ -258,7 +258,9 @@ impl<'a> Takeover<'a> {
             }
             self.is_claimed = true;
         }
-        let step = writer.copy_origin(storage, &stores, self.now()).await?;
+        let step = writer
+            .copy_origin(storage, &stores, self.archive.shared.agreed())
+            .await?;
         (self.others, self.search_due) = (Some(others), Some(Instant::now()));
         Ok(Ok(step))
     }

@@ -15,7 +15,7 @@ use rmq_archive::{ArchiveError, IDLE_MILLIS, Next, RoundTrip, Writer, survey};
 use rmq_bucket::Bucket;
 use rmq_protocol::message::record;
 use rmq_store::LogCopy;
-use rmq_types::{Backoff, CommitLogOffset, Pacer};
+use rmq_types::{Backoff, CommitLogOffset, Pacer, Timestamp};
 use tokio::{task::yield_now, time::sleep};
 
 use super::{
@@ -215,6 +215,11 @@ impl<'a> Uploader<'a> {
         let (source, now) = (self.tenure.source(), self.now());
         let log = (source, &OwnVolume(&self.archive.shared));
         let mut writer = Writer::open_on(storage, place, log, random_id(), now).await?;
+        if !writer.is_new() {
+            // A broker that has lost its volume has no other memory of the time.
+            let written_at = Timestamp::from_millis(writer.head().written_at);
+            self.archive.shared.process.clock.recall(written_at);
+        }
         self.compaction = Compaction::new(self.archive, self.tenure);
         self.compaction.brief(&mut writer);
         Box::pin(self.compaction.takeover.begin(storage, &mut writer)).await?;
@@ -504,7 +509,7 @@ impl<'a> Uploader<'a> {
         let is_marked = self.archive.begin_mark(writer.next());
         writer.note_sealed(is_marked);
         let policy = shared.settings.get().archive_policy();
-        writer.publish(storage, policy, self.now()).await?;
+        writer.publish(storage, policy, shared.agreed()).await?;
         Box::pin(self.end_round_trip(storage)).await;
 
         (self.is_changed, self.unpublished_objects) = (false, 0);

@@ -80,7 +80,7 @@ pub(crate) fn lock_batch(shared: &Shared, call: &Call<'_>) -> Result<Option<Comm
     let term = shared.role.term();
     let mut locks = shared.sessions.locks();
     let is_renewal = locks.holds_all(&group, &client_id, &queues);
-    let won = locks.lock(shared.now(), &group, &client_id, queues.iter().cloned());
+    let won = locks.lock(shared.steady(), &group, &client_id, queues.iter().cloned());
     let change = LockChange {
         group,
         client_id,

@@ -28,7 +28,7 @@ const PREFIX: &str = "%LMQ%$";
 pub(super) struct Expiry {
     /// Written for a deletion, and read by whoever starts a batch or moves an offset.
     pub(super) deleting: RwLock<()>,
-    /// When this broker became master.
+    /// When this broker became master, by the monotonic clock.
     pub(super) leads_since: AtomicI64,
     /// Deleted lite topics by parent.
     pub(super) counts: Mutex<BTreeMap<String, u64>>,
@@ -48,7 +48,7 @@ pub(super) fn sweep(lite: &Lite) {
     // After an outage, consumers get time to catch up, as in Java.
     let since = Timestamp::from_millis(lite.expiry.leads_since.load(Ordering::Relaxed));
     if shared.store.light_queue_count() == 0
-        || shared.now().since(since) < shared.settings.get().min_lite_ttl.get()
+        || shared.steady().since(since) < shared.settings.get().min_lite_ttl.get()
         || shared.role.check_tables_complete().is_err()
         || shared.role.require(Capability::LightQueues).is_err()
     {
@@ -83,7 +83,7 @@ fn cutoff(shared: &Shared, parent: &str) -> Option<Timestamp> {
         None => 0,
     };
     let millis = millis.max(shared.settings.get().min_lite_ttl.get());
-    Some(shared.now().plus_millis(-millis))
+    Some(Timestamp::from_millis(shared.agreed().cutoff(millis)))
 }
 
 fn delete(lite: &Lite, idle: &[(String, i64)]) {

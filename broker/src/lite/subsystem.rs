@@ -23,7 +23,7 @@ impl Subsystem for Lite {
     fn promote(&self, _promotion: &Promotion) -> Result<(), LoadError> {
         self.retire(|_| true);
         self.take_over();
-        let now = self.shared.now().millis();
+        let now = self.shared.steady().millis();
         self.expiry.leads_since.store(now, Ordering::Relaxed);
         self.scheduler.wake();
         Ok(())

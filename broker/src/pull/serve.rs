@@ -590,7 +590,7 @@ fn hold(
     };
     let waiter = Waiter {
         offset,
-        deadline: pulls.shared.now().plus_millis(longest),
+        deadline: pulls.shared.steady().plus_millis(longest),
         connection: call.conn.id().0,
         what: held(call, admitted),
     };

@@ -54,7 +54,7 @@ pub(crate) fn record_locks(shared: &Shared, change: &LockChange) -> Option<Commi
 /// the holders, who could not renew their locks.
 pub(super) fn recover(shared: &Shared, replication: &Replication) {
     let mut locks = QueueLocks::default();
-    let now = shared.now();
+    let now = shared.steady();
     let changes = recent_changes(shared, replication.metadata.topic());
     let newest = changes.last().map_or(0, |(at, _)| *at);
     for (at, change) in changes {

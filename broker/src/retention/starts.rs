@@ -43,7 +43,7 @@ impl Search {
         if self.topics.is_empty() {
             return;
         }
-        let now = shared.now().millis();
+        let now = shared.agreed();
         let log_begins = shared.store.earliest_time().map(Timestamp::millis);
         for (topic, retention) in &self.topics {
             let cutoff = retention.cutoff(now);

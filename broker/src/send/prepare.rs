@@ -364,7 +364,12 @@ impl<'a> Group<'a> {
             return Err(Failure::no_group(group).into());
         };
         let max = send_back::retry_limit(call.header.version, header.max_reconsume_times, &config);
-        let ordered = || self.shared.sessions.locks().is_held(self.now, group);
+        let ordered = || {
+            self.shared
+                .sessions
+                .locks()
+                .is_held(self.shared.steady(), group)
+        };
         if reconsume <= max && !ordered() {
             return Ok(None);
         }

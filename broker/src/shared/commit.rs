@@ -149,7 +149,7 @@ pub(crate) fn park(
     } else {
         settings.sync_flush_timeout
     };
-    let deadline = shared.now().plus_millis(longest.get());
+    let deadline = shared.steady().plus_millis(longest.get());
     shared.writes.parked.park(ParkedGroup {
         end,
         term,

@@ -63,7 +63,9 @@ use rmq_protocol::{
     remoting::Command,
 };
 use rmq_store::MessageStore;
-use rmq_types::{Clock, CommitLogOffset, GroupName, Timestamp, limits::GROUP_BYTES_MAX, system};
+use rmq_types::{
+    AgreedClock, AgreedTime, CommitLogOffset, GroupName, Timestamp, limits::GROUP_BYTES_MAX, system,
+};
 
 use crate::{
     config::{FlushDiskType, Identity, LiveSettings, Settings},
@@ -117,7 +119,7 @@ pub(crate) struct Shared {
 
 /// The clock, the threads and the features of this process.
 pub(crate) struct Process {
-    pub clock: Arc<dyn Clock>,
+    pub clock: Arc<AgreedClock>,
     pub started_at: Timestamp,
     /// Runs requests that may block.
     pub workers: Workers,
@@ -190,7 +192,17 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Shared {
-    /// The time.
+    /// The time for whatever deletes or skips by age.
+    pub(crate) fn agreed(&self) -> AgreedTime {
+        self.process.clock.agreed()
+    }
+
+    /// The monotonic clock, for periods and deadlines. It is comparable only with itself.
+    pub(crate) fn steady(&self) -> Timestamp {
+        Timestamp::from_millis(self.process.clock.monotonic().millis() as i64)
+    }
+
+    /// The time for stamps and due times.
     pub(crate) fn now(&self) -> Timestamp {
         self.process.clock.now()
     }

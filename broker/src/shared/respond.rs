@@ -43,11 +43,11 @@ impl Shared {
             _ => self.settings.get().wait_time_mills_in_admin_queue.get(),
         };
         let charge = self.hold_request(&kept.call())?;
-        let (shared, queued_at) = (Arc::clone(self), self.now());
+        let (shared, queued_at) = (Arc::clone(self), self.steady());
         self.process
             .workers
             .run_holding(self.worker_bounds(&kept), move || {
-                let (call, waited) = (kept.call(), shared.now().since(queued_at));
+                let (call, waited) = (kept.call(), shared.steady().since(queued_at));
                 let answer = if waited > longest {
                     Err(Failure::waited_too_long(
                         waited,

@@ -130,6 +130,6 @@ impl Shared {
 
     /// Messages of the topic that were stored before this time have expired.
     pub(crate) fn retained_since(&self, topic: &str) -> Option<i64> {
-        Some(self.retention(topic)?.cutoff(self.now().millis()))
+        Some(self.retention(topic)?.cutoff(self.agreed()))
     }
 }

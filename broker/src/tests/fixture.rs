@@ -3,10 +3,7 @@
 use std::{
     fs::TryLockError,
     net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicI64, Ordering},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -26,9 +23,9 @@ use rmq_protocol::{
 };
 use rmq_store::{FaultHook, OpenError};
 use rmq_testing::{blocking, eventually};
-use rmq_types::{Clock, SystemClock, Timestamp};
+use rmq_types::{Clock, SystemClock};
 
-use super::host;
+use super::{host, test_clock::TestClock};
 use crate::{
     Broker, Probe, StartError, Starting,
     config::{Loaded, parse_properties},
@@ -40,18 +37,6 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 /// Longest life of a test: one that asks on after it waits for what never comes.
 const LIFE: Duration = Duration::from_mins(4);
 
-/// The computer's clock, so many milliseconds ahead.
-#[derive(Default)]
-struct Ahead(AtomicI64);
-
-impl Clock for Ahead {
-    fn now(&self) -> Timestamp {
-        SystemClock
-            .now()
-            .plus_millis(self.0.load(Ordering::Relaxed))
-    }
-}
-
 /// A running broker with its folder.
 pub(super) struct TestBroker {
     broker: Option<Broker>,
@@ -59,7 +44,7 @@ pub(super) struct TestBroker {
     address: String,
     settings: String,
     faults: Option<Arc<dyn FaultHook>>,
-    clock: Arc<Ahead>,
+    pub(super) clock: Arc<TestClock>,
     born: Instant,
     /// The ports of its earlier runs. Its peers still call there, and must not reach another test's broker.
     former_ports: Vec<ReservedPort>,
@@ -227,20 +212,6 @@ impl TestBroker {
     /// Waits until its readiness probe passes.
     pub(super) async fn ready(&self) {
         eventually("the broker is ready", async || self.probe().ready().ok()).await;
-    }
-
-    /// Sets its clock forward.
-    pub(super) fn let_pass(&self, time: Duration) {
-        self.clock
-            .0
-            .fetch_add(time.as_millis() as i64, Ordering::Relaxed);
-    }
-
-    /// Sets its clock back.
-    pub(super) fn set_back(&self, time: Duration) {
-        self.clock
-            .0
-            .fetch_sub(time.as_millis() as i64, Ordering::Relaxed);
     }
 
     /// The folder of the store.
@@ -699,12 +670,13 @@ pub(super) fn heartbeat(client_id: &str, group: &str, topics: &[&str]) -> Heartb
 async fn run(
     settings: &str,
     faults: Option<&Arc<dyn FaultHook>>,
-    clock: &Arc<Ahead>,
+    clock: &Arc<TestClock>,
 ) -> (Broker, Arc<Starting>) {
     let starting = Arc::<Starting>::default();
     let broker = eventually("the broker starts", async || {
         let mut loaded = Loaded::default();
         parse_properties(&mut loaded, settings).unwrap();
+        clock.record_passed_time(&loaded.settings);
         let (clock, starting) = (Arc::clone(clock), Arc::clone(&starting));
         let start = Broker::start_on(faults.cloned(), loaded.settings, clock, starting);
         match start.await {

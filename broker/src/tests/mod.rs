@@ -67,8 +67,10 @@ mod send;
 mod sql;
 mod stop;
 mod storage;
+mod test_clock;
 mod timer;
 mod topic;
 mod transaction;
+mod wrong_clock;
 
 use fixture::{Consumer, Peer, TestBroker, ok, own_port, pull_header, refused, send_header};

@@ -200,7 +200,7 @@ async fn a_clock_that_steps_forward_does_not_release_timers_at_once() {
     let broker = TestBroker::for_timers("").await;
     broker.schedule("later", HOUR).await;
     broker.schedule("soon", Duration::from_millis(300)).await;
-    broker.let_pass(2 * HOUR);
+    broker.set_clock_error(2 * 3_600_000);
     assert_eq!(
         broker.pull_for("G", ("T", 0), 0, 25_000).await.bodies,
         ["soon"]

@@ -23,6 +23,7 @@ use super::{
     fixture::{PATIENCE, heartbeat},
     ok, refused, send_header,
     storage::Volume,
+    wrong_clock::{Meets, YEAR},
 };
 
 pub(super) const COMMIT: &str = "8";
@@ -409,13 +410,24 @@ async fn a_clock_that_jumps_a_week_ahead_and_back_abandons_nothing_and_stops_no_
     let broker =
         start("transactionTimeOut=0\ntransactionCheckInterval=1\ntransactionCheckMax=9999").await;
     let half = begin(&broker, "x", &[]).await;
-    let week = Duration::from_hours(7 * 24);
-    broker.let_pass(week);
+    broker.set_clock_error(7 * 24 * 3_600_000);
     let mut producer = Producer::join(&broker).await;
     assert_eq!(producer.asked().await, (half.clone(), 1));
-    broker.set_back(week);
+    broker.set_clock_error(0);
     assert_eq!(producer.asked().await, (half.clone(), 2));
     ok(broker.call(half.end(COMMIT)).await);
+    assert_eq!(delivered(&broker).await, ["x"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_with_a_clock_that_is_ahead_makes_no_transaction_older() {
+    let mut broker = start(QUICK).await;
+    let immune = begin(&broker, "x", &[("CHECK_IMMUNITY_TIME_IN_SECONDS", "3600")]).await;
+    broker.meet_clock_error(Meets::Starting, YEAR).await;
+    let mut producer = Producer::join(&broker).await;
+    let due = begin(&broker, "y", &[]).await;
+    assert_eq!(producer.asked().await, (due, 1));
+    ok(broker.call(immune.end(COMMIT)).await);
     assert_eq!(delivered(&broker).await, ["x"]);
 }
 

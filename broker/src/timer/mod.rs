@@ -26,12 +26,12 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicI64, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use parking_lot::{Mutex, RwLock};
 use rmq_protocol::timer::{PROGRESS_QUEUE, TimerCheckpoint};
-use rmq_timer::{IndexError, Lead, Limits, Next, TimerClock, TimerError};
+use rmq_timer::{IndexError, Lead, Limits, Next, TimerError};
 use rmq_types::CommitLogOffset;
 
 use crate::{
@@ -65,13 +65,11 @@ pub(crate) struct Timers {
     java_checkpoint: Mutex<Option<TimerCheckpoint>>,
     /// Pop has taken the records that a Java broker left for it in the timer queue.
     pop_records_imported: AtomicBool,
-    started: Instant,
 }
 
 struct State {
     timers: rmq_timer::Timers<IndexFiles>,
     reader: Reader,
-    clock: TimerClock,
     /// The store's count of deleted topics when their messages were last dropped from the index.
     deletions: Option<u64>,
 }
@@ -83,15 +81,12 @@ impl Timers {
             .store
             .pin_log_from(log::first_record_from(&shared.store, 0));
         let folder = Path::new(&shared.settings.get().store_path_root_dir).join("timerindex");
-        let mut state = State {
+        let state = State {
             timers: rmq_timer::Timers::open(IndexFiles::new(folder), Limits::default()),
             reader: Reader::new(&shared.store),
-            clock: TimerClock::default(),
             deletions: None,
         };
-        state.clock.now(shared.now().millis(), 0);
         Self {
-            started: Instant::now(),
             scheduler: Scheduler::default(),
             state: Mutex::new(state),
             delivering: Mutex::new(true),
@@ -121,14 +116,10 @@ impl Timers {
             State {
                 timers,
                 reader,
-                clock,
                 deletions,
             },
         ) = (&*self.shared, state);
-        let now = clock.now(
-            shared.now().millis(),
-            self.started.elapsed().as_millis() as i64,
-        );
+        let now = shared.now().millis();
         let deleted = Some(shared.store.deletions());
         if *deletions != deleted {
             for dropped in timers.drop_deleted(|topic| shared.store.deleted_below(topic).get())? {

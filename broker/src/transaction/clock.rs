@@ -1,7 +1,7 @@
 //! The time by which transactions are checked and abandoned.
 //!
 //! **Invariant:** it is monotonic, so a step of the wall clock neither abandons a transaction nor delays a check.
-//! The wall clock only says how old a record is when it is first read.
+//! The agreed time only says how old a record is when it is first read.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -58,7 +58,7 @@ impl LedgerClock {
         } else {
             (age_millis_max(&shared.settings.get()) - GRACE_MILLIS).max(0)
         };
-        let age = shared.now().millis().saturating_sub(record.stored_at);
+        let age = shared.agreed().age_of(record.stored_at);
         self.now() - age.clamp(0, age_max)
     }
 }

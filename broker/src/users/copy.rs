@@ -281,7 +281,7 @@ impl Users {
             .iter()
             .filter(|user| user.revision().is_deleted() && directory.get(&user.username).is_some());
         let deleted: Vec<_> = deleted.map(|user| user.username.clone()).collect();
-        self.table().store(newer, now)?;
+        self.table().store(newer, self.shared.agreed())?;
         for name in deleted {
             self.shared.forget_quota(QuotaKind::User, &name);
         }

@@ -97,7 +97,7 @@ impl Users {
         };
         self.begin_change()?;
         self.table().check_fits(&next).map_err(Failure::parameter)?;
-        self.table().store(vec![next], now)?;
+        self.table().store(vec![next], self.shared.agreed())?;
         access.spare(call.conn.id(), name);
         access.refresh();
         access

@@ -14,7 +14,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rmq_types::{Clock, CommitLogOffset};
+use rmq_types::{AgreedClock, CommitLogOffset};
 
 use crate::{
     append::Appender,
@@ -65,7 +65,7 @@ pub(crate) struct Core {
     pub(crate) options: StoreOptions,
     pub(crate) tuned: Tuned,
     pub(crate) listener: Arc<dyn StoreListener>,
-    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<AgreedClock>,
     pub(crate) disk: Disk,
     pub(crate) chain: Chain,
     pub(crate) table: Table,
@@ -144,7 +144,7 @@ impl Core {
     pub(crate) fn new(
         options: StoreOptions,
         listener: Arc<dyn StoreListener>,
-        clock: Arc<dyn Clock>,
+        clock: Arc<AgreedClock>,
         parts: Parts,
     ) -> Self {
         Self {

@@ -10,12 +10,15 @@ use std::{
     time::Duration,
 };
 
+use rmq_types::AgreedTime;
+
 use crate::{
     core::{Core, NO_SPACE},
     health::Source,
     holds::Hold,
     integrity, light,
     queue::unit::UNIT,
+    read,
     storage::is_full,
     store::MessageStore,
     upkeep::{self, Rounds},
@@ -222,14 +225,30 @@ fn hour_of_day(core: &Core) -> u8 {
     (local.div_euclid(3_600_000).rem_euclid(24)) as u8
 }
 
+/// `path` is that of the oldest file.
 fn is_expired(core: &Core, path: &std::path::Path, reserved_for: Duration) -> bool {
-    let Ok(modified) = std::fs::metadata(path).and_then(|data| data.modified()) else {
-        return false;
+    let now = core.clock.agreed();
+    let written_at = if now.trusts_file_times() {
+        modified_at(path)
+    } else {
+        Some(succeeded_at(core, now))
     };
-    let modified = modified
-        .duration_since(std::time::UNIX_EPOCH)
-        .map_or(0, |since| since.as_millis() as i64);
-    core.clock.now().millis() - modified > reserved_for.as_millis() as i64
+    written_at.is_some_and(|at| now.age_of(at) > reserved_for.as_millis() as i64)
+}
+
+fn modified_at(path: &std::path::Path) -> Option<i64> {
+    let modified = std::fs::metadata(path).and_then(|data| data.modified());
+    let since = modified.ok()?.duration_since(std::time::UNIX_EPOCH);
+    Some(since.map_or(0, |since| since.as_millis() as i64))
+}
+
+/// The store time of a record after the oldest file. One from a clock that was ahead would keep all files.
+fn succeeded_at(core: &Core, now: AgreedTime) -> i64 {
+    let ends: Vec<_> = core.chain.segments().iter().map(|it| it.end()).collect();
+    ends.into_iter()
+        .filter_map(|end| Some(read::stored_at(core, end).ok()?.millis()))
+        .find(|at| *at <= now.stamp())
+        .unwrap_or_else(|| core.last_stored_at.load(Ordering::Relaxed))
 }
 
 /// Deletes queue files whose entries all name records below `log_min`; the last file stays.

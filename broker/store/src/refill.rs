@@ -47,7 +47,7 @@ impl MessageStore {
             return None;
         }
         // A file is last written when the first record of the next one is.
-        let age = core.clock.now().millis() - self.earliest_time()?.millis();
+        let age = core.clock.agreed().age_of(self.earliest_time()?.millis());
         (age < core.tuned.get().reserved_for.as_millis() as i64)
             .then(|| CommitLogOffset::new(base)..CommitLogOffset::new(min))
     }

@@ -68,7 +68,7 @@ impl MessageStore {
     pub fn is_expired(&self) -> bool {
         let core = self.core();
         let newest = core.appender.lock().last_stored_at;
-        let age = core.clock.now().millis().saturating_sub(newest);
+        let age = core.clock.agreed().age_of(newest);
         core.end() == core.chain.min() || age > core.tuned.get().reserved_for.as_millis() as i64
     }
 

@@ -10,7 +10,7 @@ use std::{
 
 use parking_lot::Mutex;
 use rmq_protocol::message::Record;
-use rmq_types::{Clock, CommitLogOffset, Timestamp};
+use rmq_types::{AgreedClock, Clock, CommitLogOffset, Timestamp};
 
 use crate::{
     any_queue::AnyQueue,
@@ -103,16 +103,28 @@ pub struct StoreState {
 }
 
 impl MessageStore {
-    /// Opens a folder and recovers it.
+    /// Opens a folder and recovers it, for a tool that takes the clock to be right at this moment.
     pub fn open(
         options: StoreOptions,
         listener: Arc<dyn StoreListener>,
         clock: Arc<dyn Clock>,
     ) -> Result<(Self, RecoveryReport), OpenError> {
+        Self::open_with(options, listener, Arc::new(AgreedClock::trusting(clock)))
+    }
+
+    /// Opens a folder and recovers it, with the clock of a broker.
+    pub fn open_with(
+        options: StoreOptions,
+        listener: Arc<dyn StoreListener>,
+        clock: Arc<AgreedClock>,
+    ) -> Result<(Self, RecoveryReport), OpenError> {
         check_options(&options)?;
         let folder = Folder::lock(&options.root, options.log_dir.as_deref())?;
         let (parts, report) = recover::recover(&folder, &options, &*listener)?;
         let root = options.root.clone();
+        if parts.appender.last_stored_at > 0 {
+            clock.recall(Timestamp::from_millis(parts.appender.last_stored_at));
+        }
         let core = Arc::new(Core::new(options, listener, clock, parts));
         upkeep::check_disk(&core);
         integrity::persist(&core, false);

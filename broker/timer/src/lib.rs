@@ -13,7 +13,6 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
-mod clock;
 mod files;
 mod index;
 mod log;
@@ -22,7 +21,6 @@ mod progress;
 mod tests;
 mod timers;
 
-pub use clock::TimerClock;
 pub use files::{Files, MemoryFiles};
 pub use index::{IndexError, TopicTimers};
 pub use log::{Anchor, Chunk, Destination, Log, Record, Timer, TimerKind, Unavailable};

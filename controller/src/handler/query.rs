@@ -18,7 +18,7 @@ use rmq_protocol::{
     },
     remoting::{Command, response_code},
 };
-use rmq_types::{BrokerName, Moment};
+use rmq_types::{BrokerName, Moment, agreed::ClockReport};
 
 use crate::{
     answer::{Call, Handled, Refusal, names, set_of, wire_id},
@@ -51,6 +51,10 @@ pub(super) fn metadata(core: &Core, call: &Call) -> Command {
         .with_ext(APPLIED_FIELD, applied.to_string())
         .with_ext(FORMAT_FIELD, SNAPSHOT_VERSION.to_string())
         .with_ext(VOTES_FIELD, core.node.votes().to_string());
+    let answer = match core.clock.report() {
+        Some(report) => answer.with_ext(ClockReport::KEY, report.to_string()),
+        None => answer,
+    };
     match leadership {
         Some(leadership) => answer.with_ext(TERM_FIELD, leadership.election().to_string()),
         None => answer,

@@ -24,6 +24,7 @@ mod archive;
 mod backlog;
 mod cause;
 mod client;
+mod clocks;
 mod cluster;
 mod config;
 mod controller;

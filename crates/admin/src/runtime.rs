@@ -21,6 +21,10 @@ pub struct BrokerRuntime {
     pub started_at: Option<i64>,
     /// Whether it is shutting down.
     pub stopping: bool,
+    /// How far its host's clock is ahead of the others, or of its own time after a step.
+    pub clock_skew_millis: i64,
+    /// Whether nothing expires by that clock, because no other has confirmed it.
+    pub clock_unconfirmed: bool,
     /// Messages stored per second, over the last 10 s.
     pub in_tps: Option<f64>,
     /// Messages delivered per second, over the last 10 s.
@@ -109,6 +113,8 @@ impl From<&KvTable> for BrokerRuntime {
             rmq_commit: owned("rmqCommit"),
             started_at: number("bootTimestamp"),
             stopping: is("brokerActive", "false"),
+            clock_skew_millis: count("clockSkewMillis"),
+            clock_unconfirmed: is("clockUnconfirmed", "true"),
             in_tps: first("putTps"),
             out_tps: first("getTransferredTps"),
             in_today: since("msgPutTotalTodayNow", "msgPutTotalTodayMorning"),

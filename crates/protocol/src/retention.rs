@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
+pub use rmq_types::AgreedTime;
 use rmq_types::units;
 
 /// The topic attribute that holds a [`Retention`].
@@ -72,8 +73,8 @@ impl Retention {
     /// Messages that were stored before this time have expired at `now`. It moves in steps of a hundredth of the
     /// retention, between a second and a minute, so that the members of a group arrive at the same start offsets.
     #[must_use]
-    pub fn cutoff(self, now: i64) -> i64 {
-        let exact = now.saturating_sub(self.0);
+    pub fn cutoff(self, now: AgreedTime) -> i64 {
+        let exact = now.cutoff(self.0);
         exact.saturating_sub(exact.rem_euclid((self.0 / 100).clamp(1000, 60_000)))
     }
 }
@@ -141,8 +142,13 @@ mod tests {
     #[test]
     fn a_cutoff_is_never_early_and_at_most_a_minute_late() {
         let (now, year) = (1_900_000_012_345, Retention(365 * 24 * HOUR_MILLIS));
-        assert!((0..60_000).contains(&(now - year.millis() - year.cutoff(now))));
-        assert_eq!(Retention(5000).cutoff(now), 1_900_000_007_000);
+        assert!(
+            (0..60_000).contains(&(now - year.millis() - year.cutoff(AgreedTime::assumed(now))))
+        );
+        assert_eq!(
+            Retention(5000).cutoff(AgreedTime::assumed(now)),
+            1_900_000_007_000
+        );
     }
 
     #[test]

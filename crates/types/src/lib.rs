@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+pub mod agreed;
 pub mod build;
 mod epoch;
 mod hash;
@@ -20,6 +21,7 @@ pub mod system;
 mod time;
 pub mod units;
 
+pub use agreed::{AgreedClock, AgreedTime};
 pub use epoch::{MasterEpoch, Moment, SyncStateSetEpoch};
 pub use hash::{crc32_masked, java_hash, java_hash_behind};
 pub use ids::{BrokerId, CommitLogOffset, MASTER_ID, QueueId, QueueOffset};

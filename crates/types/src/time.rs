@@ -1,6 +1,8 @@
 //! Wall-clock time as the protocol has it, and the clock that shells hand to cores.
 
-use std::fmt;
+use std::{fmt, sync::LazyLock, time::Instant};
+
+use crate::Moment;
 
 /// Milliseconds since 1970-01-01 UTC, as in every timestamp of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,6 +44,11 @@ impl fmt::Display for Timestamp {
 pub trait Clock: Send + Sync + 'static {
     /// The time now.
     fn now(&self) -> Timestamp;
+
+    /// The time that has passed since any start. The default suits a clock that never steps, as in most tests.
+    fn monotonic(&self) -> Moment {
+        Moment::from_millis(self.now().millis().max(0).unsigned_abs())
+    }
 }
 
 /// The computer's clock.
@@ -54,5 +61,10 @@ impl Clock for SystemClock {
             .duration_since(std::time::UNIX_EPOCH)
             .unwrap_or_default();
         Timestamp::from_millis(since.as_millis() as i64)
+    }
+
+    fn monotonic(&self) -> Moment {
+        static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+        Moment::from_millis(START.elapsed().as_millis() as u64)
     }
 }

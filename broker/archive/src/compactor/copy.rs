@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use rmq_protocol::body::ArchiveGap;
+use rmq_protocol::retention::AgreedTime;
 
 use super::{
     Next, Step,
@@ -91,7 +92,7 @@ impl Writer {
         &mut self,
         storage: &impl Storage,
         stores: &[&S],
-        now: i64,
+        now: AgreedTime,
     ) -> Result<Step, ArchiveError> {
         let mut step = Step::from(Next::Continue);
         let compacted = self.head.line.compacted.as_ref();

@@ -14,6 +14,8 @@ mod tidy;
 
 use std::collections::BTreeMap;
 
+use rmq_protocol::retention::AgreedTime;
+
 use crate::{
     ArchiveError, Compacted, EndedRetentions, Head, IndexCache, Origin, Storage, Writer,
     compacted::{Floor, Mark, tree::Tree},
@@ -210,9 +212,9 @@ impl Writer {
     pub async fn compact(
         &mut self,
         storage: &impl Storage,
-        now: i64,
+        now: AgreedTime,
     ) -> Result<Step, ArchiveError> {
-        self.update_ledger(now);
+        self.update_ledger(now.stamp());
         let Some(retention) = &self.compactor.retention else {
             return Ok(Next::Idle.into());
         };
@@ -223,7 +225,7 @@ impl Writer {
                 let from = origin
                     .as_ref()
                     .map_or(line.start, |it| it.start.min(line.start));
-                self.begin_compacting(from, origin, now);
+                self.begin_compacting(from, origin, now.stamp());
             }
         }
         if self.head.mark.is_none() {
@@ -235,11 +237,17 @@ impl Writer {
         if let Some(batch) = &self.compactor.batch {
             return match batch.input {
                 Input::Origin { .. } if !batch.is_complete => Ok(Next::Copy.into()),
-                _ => Box::pin(self.continue_batch(storage, now)).await,
+                _ => Box::pin(self.continue_batch(storage, now.stamp())).await,
             };
         }
+        if self.is_mark_ahead(now) {
+            self.compactor.sweep = Sweep::default();
+            self.compactor.tidy_due = i64::MIN;
+            self.set_mark(now.stamp());
+            return Ok(self.compactor.changed());
+        }
         if self.is_sweep_due(now) {
-            return Box::pin(self.find_garbage(storage, now)).await;
+            return Box::pin(self.find_garbage(storage, now.stamp())).await;
         }
         Box::pin(self.begin_batch(storage, until, now)).await
     }
@@ -271,13 +279,14 @@ impl Writer {
         &mut self,
         storage: &impl Storage,
         until: u64,
-        now: i64,
+        now: AgreedTime,
     ) -> Result<Step, ArchiveError> {
         let Some(compacted) = &self.head.line.compacted else {
             return Ok(Next::Idle.into());
         };
         let (to, root) = (compacted.to, compacted.root.as_ref());
-        let is_tidy_due = self.compactor.tidied_to.is_some() || now >= self.compactor.tidy_due;
+        let is_tidy_due =
+            self.compactor.tidied_to.is_some() || now.cutoff(0) >= self.compactor.tidy_due;
         // A merged segment must not span the range that is still to be copied.
         let is_tidy_due = is_tidy_due && compacted.copied_to.is_none();
         if root.is_some_and(|root| root.to > to) {
@@ -304,13 +313,13 @@ impl Writer {
     }
 
     /// What is kept at `now`.
-    async fn rules(&self, storage: &impl Storage, now: i64) -> Result<Rules, ArchiveError> {
+    async fn rules(&self, storage: &impl Storage, now: AgreedTime) -> Result<Rules, ArchiveError> {
         let (line, mut rules) = (&self.head.line, Rules::default());
         let (Some(compacted), Some(ledger)) = (&line.compacted, &line.ledger) else {
             return Ok(rules);
         };
         for (topic, millis) in ledger.all() {
-            let time = now.saturating_sub(millis);
+            let time = now.cutoff(millis);
             let floor = compacted.floor(topic).max(Floor { offset: 0, time });
             let known = rules.0.entry(topic.clone()).or_insert(floor);
             known.time = known.time.min(floor.time);

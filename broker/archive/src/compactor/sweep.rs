@@ -3,6 +3,8 @@
 //! **Invariant:** an object is deleted only if it is older than the mark, the mark has been published for the
 //! grace period, and neither the mark's trees nor the current ones hold it.
 
+use rmq_protocol::retention::AgreedTime;
+
 use super::{Next, Step};
 use crate::{ArchiveError, Storage, Writer, keys::Stamp, storage::delete_all};
 
@@ -10,6 +12,8 @@ use crate::{ArchiveError, Storage, Writer, keys::Stamp, storage::delete_all};
 const LISTED_MAX: usize = 100_000;
 /// Names that one step checks, and so objects that one call deletes.
 const CHECKED_MAX: usize = 256;
+/// How far an earlier master's clock may have been ahead for its mark to count.
+const MARK_AHEAD_MILLIS_MAX: i64 = 300_000;
 
 /// How far a sweep has come. The lists are taken from their ends.
 #[derive(Debug, Default)]
@@ -22,12 +26,19 @@ pub(super) struct Sweep {
 }
 
 impl Writer {
-    pub(super) fn is_sweep_due(&self, now: i64) -> bool {
+    /// A mark from a clock that was ahead would put off every sweep, or give later objects no grace period.
+    pub(super) fn is_mark_ahead(&self, now: AgreedTime) -> bool {
+        let latest = now.stamp().saturating_add(MARK_AHEAD_MILLIS_MAX);
+        let mark = self.head.mark.as_ref();
+        mark.is_some_and(|mark| mark.at.max(mark.published_at) > latest)
+    }
+
+    pub(super) fn is_sweep_due(&self, now: AgreedTime) -> bool {
         // Without a grace period, each sweep would follow the last at once.
         let grace = self.head.policy.grace_millis.max(1000);
         let mark = self.head.mark.as_ref();
         self.compactor.sweep.folders.is_some()
-            || mark.is_some_and(|mark| now.saturating_sub(mark.published_at) >= grace)
+            || mark.is_some_and(|mark| now.age_of(mark.published_at) >= grace)
     }
 
     /// Lists one folder, checks some of its names, or ends the sweep with a new mark.

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use rmq_protocol::body::{ArchiveGap, ArchiveWindow};
+use rmq_protocol::retention::AgreedTime;
 
 use super::batch::{Batch, Input, Rules};
 use crate::{
@@ -104,7 +105,7 @@ impl Writer {
     pub(super) async fn begin_trimming(
         &mut self,
         storage: &impl Storage,
-        now: i64,
+        now: AgreedTime,
     ) -> Result<(), ArchiveError> {
         let end = self.head.line.compacted.as_ref().map_or(0, |it| it.to);
         let rules = self.rules(storage, now).await?;
@@ -119,7 +120,7 @@ impl Writer {
     pub(super) async fn tidy(
         &mut self,
         storage: &impl Storage,
-        now: i64,
+        now: AgreedTime,
     ) -> Result<(), ArchiveError> {
         let Some(mut link) = self.root().cloned() else {
             return Ok(());
@@ -150,7 +151,7 @@ impl Writer {
         let compactor = &mut self.compactor;
         if compactor.tidied_to.is_none() {
             let period = (self.head.policy.grace_millis / 4).clamp(1000, 3_600_000);
-            compactor.tidy_due = now.saturating_add(period);
+            compactor.tidy_due = now.cutoff(0).saturating_add(period);
         }
         compactor.tidied_to = Some(reached).filter(|it| *it > from && *it < end);
         compactor.batch = batch;

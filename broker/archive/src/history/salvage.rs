@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use rmq_protocol::retention::AgreedTime;
+
 use super::{Volume, proof::unless_damaged};
 use crate::{
     ArchiveError, Branch, Compacted, Line, Lineage, QueueSummary, Storage, Writer,
@@ -30,8 +32,12 @@ impl Line {
 impl Writer {
     /// Lists such trees as replaced lines again. Call it after [`Self::note_retention`] and before
     /// [`Self::compact`]. It makes requests only within the recovery window after an upgrade.
-    pub async fn salvage(&mut self, storage: &impl Storage, now: i64) -> Result<(), ArchiveError> {
-        self.update_ledger(now);
+    pub async fn salvage(
+        &mut self,
+        storage: &impl Storage,
+        now: AgreedTime,
+    ) -> Result<(), ArchiveError> {
+        self.update_ledger(now.stamp());
         let ledger = self.head.line.ledger.as_ref();
         let Some(ledger) = ledger.filter(|it| it.unknown_until.is_some()).cloned() else {
             return Ok(());
@@ -55,7 +61,7 @@ impl Writer {
                 unless_damaged(line.queues(storage, &self.place).await)?.unwrap_or_default();
             let is_live = |queue: &QueueSummary| {
                 let millis = ledger.topics.get(&*queue.topic);
-                millis.is_none_or(|it| queue.stored.to >= now.saturating_sub(*it))
+                millis.is_none_or(|it| queue.stored.to >= now.cutoff(*it))
             };
             if let Some((from, to)) = span(&queues)
                 && known.iter().all(|it| to < it.0 || it.1 < from)

@@ -5,6 +5,8 @@ use std::sync::Mutex;
 use bytes::Bytes;
 use proptest::prelude::*;
 
+use rmq_protocol::retention::AgreedTime;
+
 use super::{
     fixture::*,
     retaining::{Group, Metered},
@@ -35,7 +37,12 @@ fn mend(master: &mut Master<'_>, start: u64, now: i64) {
         )
         .unwrap();
     }
-    done(master.writer.publish(master.storage, POLICY, now)).unwrap();
+    done(
+        master
+            .writer
+            .publish(master.storage, POLICY, AgreedTime::assumed(now)),
+    )
+    .unwrap();
 }
 
 proptest! {
@@ -199,7 +206,7 @@ fn a_store_that_does_not_list_its_writes_fails_the_round_trip_and_every_head() {
     assert!(error.message.contains("virtualHosted"), "{error}");
     let mut writer = Master::first(&storage.memory, place("i"), 1, HOUR).writer;
     for _ in 0..2 {
-        let error = done(writer.publish(&storage, POLICY, HOUR)).unwrap_err();
+        let error = done(writer.publish(&storage, POLICY, AgreedTime::assumed(HOUR))).unwrap_err();
         assert_eq!(error.reason(), "BadSettings");
     }
 }
@@ -221,7 +228,12 @@ fn writers_and_readers_list_only_the_newest_heads() {
     let storage = Odd::default();
     let mut master = Master::first(&storage.memory, place("i"), 1, HOUR);
     master.send_at(1..=6);
-    done(master.writer.publish(&storage, POLICY, 7 * HOUR)).unwrap();
+    done(
+        master
+            .writer
+            .publish(&storage, POLICY, AgreedTime::assumed(7 * HOUR)),
+    )
+    .unwrap();
     done(master.writer.check(&storage)).unwrap();
     done(Catalogue::open(&storage, &place("i"))).unwrap();
     assert_eq!(storage.take(), [2, 2, 2]);

@@ -2,6 +2,8 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use rmq_protocol::retention::AgreedTime;
+
 use super::{fixture::*, retaining::*};
 use crate::*;
 
@@ -111,9 +113,13 @@ fn a_deposed_master_that_goes_on_compacting_leaves_only_orphans_which_are_delete
     let before = group.folder_bytes();
     deposed.note_retention(group.retention.clone());
     let earlier = group.now - HOUR;
-    while done(deposed.compact(&storage, earlier)).unwrap().next == Next::Continue {}
+    while done(deposed.compact(&storage, AgreedTime::assumed(earlier)))
+        .unwrap()
+        .next
+        == Next::Continue
+    {}
     assert!(group.folder_bytes() > before);
-    let published = done(deposed.publish(&storage, POLICY, earlier));
+    let published = done(deposed.publish(&storage, POLICY, AgreedTime::assumed(earlier)));
     assert!(published.unwrap_err().ends_writer());
     group.rest();
     group.assert_whole("a");
@@ -241,4 +247,18 @@ fn a_source_that_is_gone_is_an_error_until_the_copy_is_given_up() {
     assert_eq!((reader.origin(), reader.gaps().count()), (None, 1));
     let kept = read(&reader, &storage, "a", 0).unwrap();
     assert!(kept.len() == 6 && group.sent("a", 0).ends_with(&kept));
+}
+
+#[test]
+fn a_mark_from_a_clock_that_was_ahead_puts_off_no_sweep() {
+    let storage = Metered::default();
+    let mut group = Group::new(&storage, &[("a", 1000)]);
+    group.run(20);
+    assert!(group.folder_bytes() > 0);
+    let mark = group.writer.head.mark.as_mut().unwrap();
+    mark.at += 10_000 * HOUR;
+    mark.published_at = mark.at;
+    group.now += 2000 * HOUR;
+    group.rest();
+    assert_eq!(group.folder_bytes(), 0);
 }

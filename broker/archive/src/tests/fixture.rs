@@ -1,6 +1,7 @@
 //! A log of real records, and a broker that archives it.
 
 use rmq_protocol::message::{Record, body_crc, record};
+use rmq_protocol::retention::AgreedTime;
 
 use crate::*;
 
@@ -145,7 +146,10 @@ impl<'a> Master<'a> {
         let rest = &self.log[self.writer.next() as usize..];
         done(self.writer.append(self.storage, rest, time))?;
         self.writer.note_complete(time);
-        done(self.writer.publish(self.storage, POLICY, time))
+        done(
+            self.writer
+                .publish(self.storage, POLICY, AgreedTime::assumed(time)),
+        )
     }
 
     /// Sends once at each of these hours, and returns the end of the log after each.

@@ -1,5 +1,7 @@
 //! Retained history through new lineages, incarnations, lost volumes, mistakes and upgrades.
 
+use rmq_protocol::retention::AgreedTime;
+
 use super::{fixture::*, retaining::*};
 use crate::*;
 
@@ -60,7 +62,7 @@ impl Group<'_> {
         );
         self.writer = done(opened).unwrap();
         self.writer.note_retention(self.retention.clone());
-        done(self.writer.salvage(storage, now)).unwrap();
+        done(self.writer.salvage(storage, AgreedTime::assumed(now))).unwrap();
         done(self.writer.inherit((storage, &[]), (&source, &disk), now)).unwrap();
         done(self.writer.release_idle_ends(storage, now)).unwrap();
     }

@@ -11,6 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use rmq_protocol::message::{Record, body_crc};
+use rmq_protocol::retention::AgreedTime;
 
 use super::fixture::{HOUR, POLICY, done, place};
 use crate::*;
@@ -199,18 +200,29 @@ impl<'a> Group<'a> {
 
     pub(super) fn publish(&mut self) -> Result<(), ArchiveError> {
         self.writer.note_retention(self.retention.clone());
-        done(self.writer.publish(self.storage, POLICY, self.now))
+        done(
+            self.writer
+                .publish(self.storage, POLICY, AgreedTime::assumed(self.now)),
+        )
     }
 
     pub(super) fn step(&mut self) -> Result<Next, ArchiveError> {
         self.writer.note_retention(self.retention.clone());
-        let next = done(self.writer.compact(self.storage, self.now))?.next;
+        let next = done(
+            self.writer
+                .compact(self.storage, AgreedTime::assumed(self.now)),
+        )?
+        .next;
         match next {
             Next::Publish => self.publish()?,
             Next::Delete => done(self.writer.delete_garbage(self.storage)).map(drop)?,
             Next::Copy => {
                 let source = &self.storage.memory;
-                done(self.writer.copy_origin(self.storage, &[source], self.now))?;
+                done(self.writer.copy_origin(
+                    self.storage,
+                    &[source],
+                    AgreedTime::assumed(self.now),
+                ))?;
             }
             Next::Idle | Next::Continue => {}
         }

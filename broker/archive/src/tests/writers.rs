@@ -8,6 +8,8 @@ use std::{
 
 use bytes::Bytes;
 
+use rmq_protocol::retention::AgreedTime;
+
 use super::fixture::*;
 use crate::*;
 
@@ -124,7 +126,12 @@ fn an_idle_group_keeps_its_log_however_long_it_rests() {
     let mut master = Master::first(&storage, place("i"), 1, HOUR);
     master.send_at(1..=3);
     master.writer.note_complete(999 * HOUR);
-    done(master.writer.publish(&storage, POLICY, 999 * HOUR)).unwrap();
+    done(
+        master
+            .writer
+            .publish(&storage, POLICY, AgreedTime::assumed(999 * HOUR)),
+    )
+    .unwrap();
     done(master.writer.sweep(&storage)).unwrap();
     assert_restores(&storage, Some(995 * HOUR), &master.log);
 }

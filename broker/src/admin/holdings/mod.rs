@@ -90,6 +90,7 @@ fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
         deletions: _,
         kv_backup: _,
         routes: _,
+        clock_file: _,
         pulse: _,
     } = features;
     if shared.reads.damage.is_short() {

@@ -223,7 +223,7 @@ impl<'a> Jobs<'a> {
                 return self.load(&target, (missing, wanted), ticket).await;
             }
             Work::Start(target, retention) => {
-                let cutoff = retention.cutoff(self.shared.now().millis());
+                let cutoff = retention.cutoff(self.shared.agreed());
                 if let Some(offset) = self.offset_at(&target, cutoff).await {
                     let start = Start {
                         offset,

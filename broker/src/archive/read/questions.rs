@@ -178,7 +178,8 @@ impl Tier for Questions {
         let known = known.filter(|it| it.retention == queue.retention);
         let offset = known.map_or(0, |it| it.offset.min(queue.end));
         if known.is_some_and(|it| {
-            it.cutoff + lag_millis >= queue.cutoff() || queue.now - it.found_at < FRESH_MILLIS
+            it.cutoff + lag_millis >= queue.cutoff()
+                || queue.now.stamp().abs_diff(it.found_at) < FRESH_MILLIS.unsigned_abs()
         }) {
             return Ok(offset);
         }

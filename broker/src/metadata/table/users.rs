@@ -9,7 +9,7 @@ use rmq_protocol::{
     body::DataVersion,
     json::{self, JsonError},
 };
-use rmq_types::{Timestamp, limits};
+use rmq_types::{AgreedTime, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigTable, Content, Entry, Kind, bytes_of};
@@ -68,14 +68,15 @@ impl ConfigTable<StoredUser> {
     }
 
     /// Puts users and records of deletions, and forgets expired ones; waits for the disk.
-    pub(crate) fn store(&self, put: Vec<StoredUser>, now: Timestamp) -> Result<(), PersistError> {
+    pub(crate) fn store(&self, put: Vec<StoredUser>, now: AgreedTime) -> Result<(), PersistError> {
         let mut journal = self.journal.lock();
         let is_replaced = |name: &str| put.iter().any(|user| user.username == name);
         let all = self.snapshot().1;
+        let certain = Timestamp::from_millis(now.cutoff(0));
         let expired = all
             .iter()
             .map(Arc::as_ref)
-            .filter(|user| user.revision().is_expired(now) && !is_replaced(&user.username));
+            .filter(|user| user.revision().is_expired(certain) && !is_replaced(&user.username));
         // An older release applies the removals last, so it ends up without the record.
         let deleted = put.iter().filter(|user| user.revision().is_deleted());
         let remove = deleted
@@ -83,7 +84,7 @@ impl ConfigTable<StoredUser> {
             .map(|user| user.username.clone())
             .collect();
         let entry = Entry {
-            version: self.next_version(now),
+            version: self.next_version(Timestamp::from_millis(now.stamp())),
             put,
             remove,
             extra: None,
@@ -132,7 +133,9 @@ mod tests {
         let open = || ConfigTable::<StoredUser>::open(folder.path()).unwrap();
         let now = Timestamp::from_millis(1_000);
         let record = StoredUser::deleted("app", None, now);
-        open().store(vec![record.clone()], now).unwrap();
+        open()
+            .store(vec![record.clone()], AgreedTime::assumed(now.millis()))
+            .unwrap();
         let read = |name| {
             serde_json::from_slice::<Value>(&std::fs::read(folder.path().join(name)).unwrap())
                 .unwrap()
@@ -144,7 +147,10 @@ mod tests {
 
         let later = now.plus_millis(400 * 24 * 3_600_000);
         open()
-            .store(vec![StoredUser::deleted("other", None, later)], later)
+            .store(
+                vec![StoredUser::deleted("other", None, later)],
+                AgreedTime::assumed(later.millis()),
+            )
             .unwrap();
         assert!(!open().contains("app"));
     }

@@ -23,6 +23,7 @@ use std::{
 
 use rmq_protocol::{remoting::response_code, retention::Retention};
 use rmq_store::{MessageStore, QueueBounds, RecordSlice};
+use rmq_types::AgreedTime;
 
 use super::{Failure, Shared};
 
@@ -63,7 +64,7 @@ pub(crate) struct ArchivedQueue<'a> {
     /// The first offset on the volume.
     pub(crate) end: i64,
     pub(crate) retention: Retention,
-    pub(crate) now: i64,
+    pub(crate) now: AgreedTime,
     /// Grows with every deleted topic, because a new topic of the same name repeats the queue offsets.
     pub(crate) deletions: u64,
 }
@@ -210,7 +211,7 @@ impl Shared {
             id,
             end,
             retention: self.retention(topic)?,
-            now: self.now().millis(),
+            now: self.agreed(),
             deletions: self.store.deletions(),
         };
         Some((&**tier, queue))

@@ -9,7 +9,7 @@ use rmq_protocol::{
     header::{FLUSH_ARCHIVE, GET_ARCHIVE_STATUS},
 };
 use rmq_testing::eventually;
-use rmq_types::CommitLogOffset;
+use rmq_types::{AgreedTime, CommitLogOffset};
 use tempfile::TempDir;
 
 use crate::tests::{TestBroker, ok};
@@ -91,7 +91,9 @@ impl TestArchive {
         };
         let writer = rmq_archive::Writer::open(&bucket, place, source, 1, head.written_at).await;
         let mut writer = writer.unwrap();
-        let published = writer.publish(&bucket, head.policy, head.written_at).await;
+        let published = writer
+            .publish(&bucket, head.policy, AgreedTime::assumed(head.written_at))
+            .await;
         published.unwrap();
     }
 

@@ -32,5 +32,6 @@ mod stalled;
 mod tables;
 mod transactions;
 mod users;
+mod wrong_clock;
 
 use rig::Group;

@@ -8,6 +8,7 @@ use rmq_protocol::{
 };
 
 use super::{super::refused, *};
+use crate::tests::wrong_clock::{Meets, YEAR};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_gets_its_lite_topics_in_order_from_their_first_message() {
@@ -285,4 +286,22 @@ async fn a_lite_pop_waits_for_the_read_quota_of_the_parent() {
         allow(1 << 20).await;
     });
     assert_eq!(shown(&popped), "b0");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_clock_that_is_ahead_expires_only_the_lite_topics_that_are_idle() {
+    for meets in [Meets::Running, Meets::Starting] {
+        let lines = "liteTtlCheckInterval=100\nminLiteTTl=60000";
+        let mut broker = TestBroker::for_lite(lines, "").await;
+        // The stamps of a broker that has just started would count as unsure.
+        broker.outlast_clock_wait();
+        broker.send_lite("a0").await;
+        broker.let_pass(Duration::from_mins(58));
+        broker.send_lite("b0").await;
+        broker.meet_clock_error(meets, YEAR).await;
+        broker.let_pass(Duration::from_secs(121));
+        let expired = "rocketmq_lite_topics_expired_total";
+        broker.lite_metric_reaches(expired, "1").await;
+        assert_eq!(broker.lite_metric("rocketmq_lite_topics"), "1");
+    }
 }

@@ -12,7 +12,7 @@ use rmq_archive::{Branch, Lineage, Piece, Place, Policy, Source, Writer};
 use rmq_bucket::{Bucket, BucketSettings};
 use rmq_protocol::body::{RestorePhase, RestoreStatus};
 use rmq_testing::eventually;
-use rmq_types::{Clock as _, SystemClock};
+use rmq_types::{AgreedTime, Clock as _, SystemClock};
 use tempfile::TempDir;
 use tokio::task::{JoinSet, block_in_place};
 
@@ -181,7 +181,7 @@ impl Origin {
 
     pub(in crate::tests) async fn publish(&mut self) {
         self.writer
-            .publish(&self.bucket, POLICY, now())
+            .publish(&self.bucket, POLICY, AgreedTime::assumed(now()))
             .await
             .unwrap();
     }
@@ -194,7 +194,10 @@ impl Origin {
         };
         let writer = Writer::open(&self.bucket, Self::place(id), source, 0, now());
         let mut writer = writer.await.unwrap();
-        writer.publish(&self.bucket, POLICY, now()).await.unwrap();
+        writer
+            .publish(&self.bucket, POLICY, AgreedTime::assumed(now()))
+            .await
+            .unwrap();
     }
 
     /// The files of the archive's objects with their log offsets, in order.

@@ -420,7 +420,11 @@ mod tests {
             to: from + 8,
         });
         writer
-            .publish(storage, Policy::default(), at)
+            .publish(
+                storage,
+                Policy::default(),
+                rmq_types::AgreedTime::assumed(at),
+            )
             .await
             .unwrap();
     }

@@ -1,10 +1,11 @@
-//! The archive of one group through hours of failovers, forced elections, lost volumes, bucket faults and expiry.
+//! The archive of one group through hours of failovers, forced elections, lost volumes, bucket faults, clock steps and expiry.
 //!
 //! The writers, compactors, readers and restore plans are the product's, interleaved at every request. The group is a
 //! model that says only what each master holds and has confirmed; the cluster's own simulation covers how it
 //! gets there. **Invariant:** the same seed gives the same [`Report`].
 
 mod bucket;
+mod clock;
 mod group;
 mod oracle;
 mod retention;
@@ -40,6 +41,8 @@ pub enum Bug {
     SuccessorDeletesNothing,
     /// A volume without a record forgets its branches, so its history is set aside instead of continued.
     EmptyVolumeForgetsBranches,
+    /// The compactor goes by the host's wall clock.
+    CompactsByWallClock,
 }
 
 /// A broken promise.

@@ -9,10 +9,12 @@ use rmq_archive::{
     ArchiveError, Catalogue, IDLE_MILLIS, MemoryStorage, Next, Object, Piece, Place, Policy,
     RestorePlan, Source, Storage, Volume, Writer,
 };
+use rmq_types::AgreedTime;
 
 use super::{
     Bug, Counts,
     bucket::{Bucket, pause},
+    clock::HostClock,
     group::{FILE_BYTES, Tenure},
     retention::Topics,
 };
@@ -40,12 +42,19 @@ pub(super) fn place() -> Place {
 #[derive(Default)]
 pub(super) struct Common {
     pub(super) now: Cell<i64>,
+    pub(super) clock: HostClock,
     pub(super) counts: RefCell<Counts>,
     pub(super) bug: Option<Bug>,
     /// For the story of a run that is stuck.
     pub(super) last_failure: RefCell<Option<(i64, ArchiveError)>>,
     /// `None` in a run without retention.
     pub(super) topics: RefCell<Option<Topics>>,
+}
+
+impl Common {
+    fn agreed(&self) -> AgreedTime {
+        self.clock.review(self.now.get())
+    }
 }
 
 pub(super) struct Uploader {
@@ -110,7 +119,12 @@ impl Uploader {
         let bucket = self.bucket.steadier();
         for _ in 0..STEPS_PER_ROUND {
             self.brief(writer);
-            let step = writer.compact(&bucket, self.common.now.get()).await?;
+            let now = if self.common.bug == Some(Bug::CompactsByWallClock) {
+                AgreedTime::assumed(HostClock::wall(self.common.now.get()))
+            } else {
+                self.common.agreed()
+            };
+            let step = writer.compact(&bucket, now).await?;
             let is_deposed = self.tenure.borrow().is_deposed;
             self.common.counts.borrow_mut().deposed_steps +=
                 u64::from(is_deposed && step.bytes > 0);
@@ -205,7 +219,7 @@ impl Uploader {
             policy.grace_millis = POLICY.interval_millis;
         }
         let published = writer
-            .publish(&self.bucket, policy, self.common.now.get())
+            .publish(&self.bucket, policy, self.common.agreed())
             .await;
         if self.tenure.borrow().is_deposed {
             self.common.counts.borrow_mut().deposed_heads += 1;

@@ -113,6 +113,7 @@ impl World {
 
     fn step(&mut self, now: i64, has_faults: bool) -> Result<(), Violation> {
         self.common.now.set(now);
+        self.common.clock.review(now);
         if has_faults {
             self.inject(now);
         }

@@ -180,3 +180,9 @@ fn a_successor_that_leaves_garbage_behind_is_found() {
         &[Violation::LeftBehind],
     );
 }
+
+#[test]
+fn a_compactor_that_goes_by_the_wall_clock_is_found() {
+    let losses = [Violation::Unreadable, Violation::DeletedEarly];
+    is_found_by(run_retaining, 0, Bug::CompactsByWallClock, &losses);
+}

@@ -23,6 +23,7 @@ const USES: &[(&str, &str)] = &[
     ("archive", "peers reads store tables"),
     ("census", "access sessions stats store tables"),
     ("clients", "access peers reads sessions store tables"),
+    ("clock", "peers"),
     ("delay", "reads stats store tables"),
     ("features", "store tables"),
     ("forward", "access reads sessions"),

@@ -12,7 +12,7 @@ use crate::run::resources::retention::{is_confirmed, parse, warning};
 use crate::status::timestamp;
 use rmq_operator_api::{Field, LongDurationText, Problem, Reason, RocketMQCluster};
 use rmq_protocol::{body::RetentionSource, retention::Retention};
-use rmq_types::{Clock as _, SystemClock};
+use rmq_types::{AgreedTime, Clock as _, SystemClock};
 
 const HOUR_MILLIS: i64 = 3_600_000;
 /// The default of `fileReservedTime`.
@@ -114,7 +114,9 @@ async fn log_problem(parts: Parts<'_>) -> Option<Problem> {
             let in_log = all.filter(|it| !held.has_archive || it.source == RetentionSource::Log);
             oldest = in_log.filter_map(|it| it.oldest_message_at).min();
         }
-        if oldest.is_some_and(|at| at < next.cutoff(SystemClock.now().millis())) {
+        if oldest
+            .is_some_and(|at| at < next.cutoff(AgreedTime::assumed(SystemClock.now().millis())))
+        {
             let field = Field::Spec("brokers.config".to_owned());
             let reason = Reason::Program { says };
             return Some(Problem { field, reason });

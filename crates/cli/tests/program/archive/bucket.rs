@@ -3,6 +3,7 @@
 use rmq_archive::{Base, Branch, Lineage, Next, Place, Policy, Retention, Source, Volume, Writer};
 use rmq_bucket::{Bucket, BucketSettings};
 use rmq_protocol::message::{Record, body_crc, record::MAGIC_FILLER};
+use rmq_types::AgreedTime;
 use std::{collections::BTreeMap, path::PathBuf};
 use tempfile::TempDir;
 
@@ -199,7 +200,10 @@ impl Group {
 
     pub(super) async fn publish(&mut self) {
         self.writer.note_complete(self.now);
-        let published = self.writer.publish(&self.bucket, POLICY, self.now).await;
+        let published = self
+            .writer
+            .publish(&self.bucket, POLICY, AgreedTime::assumed(self.now))
+            .await;
         published.unwrap();
     }
 
@@ -233,12 +237,19 @@ impl Group {
     /// Compacts, and copies from `others`, until nothing is left to do.
     async fn settle(&mut self, others: &[&Bucket]) {
         loop {
-            let step = self.writer.compact(&self.bucket, self.now).await;
+            let step = self
+                .writer
+                .compact(&self.bucket, AgreedTime::assumed(self.now))
+                .await;
             match step.unwrap().next {
                 Next::Idle => return,
                 Next::Publish => self.publish().await,
                 Next::Copy => {
-                    let copy = self.writer.copy_origin(&self.bucket, others, self.now);
+                    let copy = self.writer.copy_origin(
+                        &self.bucket,
+                        others,
+                        AgreedTime::assumed(self.now),
+                    );
                     Box::pin(copy).await.unwrap();
                 }
                 Next::Continue | Next::Delete => {}

@@ -350,18 +350,18 @@ impl ReplicatedTable for Archive {
 
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
         let Whole { status, ended } = serde_json::from_slice(whole)?;
+        // They belong to the topics, so they count before the master uploads and across a move of the archive.
         self.table.note_ended(&ended);
         if status.is_uploading {
             let is_released = status.source.is_some_and(|it| it.may_be_deleted);
             self.table.take_over(&Stored {
                 origin: self.table.origin().filter(|_| !is_released),
                 incarnation: status.incarnation,
-                memory: Memory::default(),
-                ended,
                 progress: Progress {
                     archived_offset: status.archived_offset,
                     is_sealed: status.seal != SealState::Open,
                 },
+                ..Stored::default()
             });
         }
         Ok(())

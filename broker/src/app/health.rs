@@ -51,6 +51,12 @@ impl Probe {
     pub fn metrics_text(&self) -> String {
         crate::admin::metrics::render(&self.features)
     }
+
+    /// The part of the metrics that does not wait for the volume.
+    #[must_use]
+    pub fn vital_metrics_text(&self) -> String {
+        crate::admin::metrics::render_vital(&self.features)
+    }
 }
 
 fn ready(features: &Features) -> Result<(), String> {

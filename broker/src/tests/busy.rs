@@ -330,6 +330,13 @@ async fn a_send_that_waited_too_long_for_a_stalled_append_is_told_so_and_is_not_
     assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["later"]);
 }
 
+fn volume_wait(metrics: &str) -> f64 {
+    let line = metrics
+        .lines()
+        .find(|line| line.starts_with("rocketmq_store_volume_wait_seconds"));
+    line.unwrap().rsplit(' ').next().unwrap().parse().unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_append_that_hangs_ends_readiness_and_minutes_later_liveness_until_it_is_over() {
     let disk = Arc::new(StalledDisk::default());
@@ -341,6 +348,7 @@ async fn an_append_that_hangs_ends_readiness_and_minutes_later_liveness_until_it
         soon(disk.reached.notified()).await;
         broker.let_pass(Duration::from_mins(1));
         assert!(probe.ready().unwrap_err().contains("append"));
+        assert!(volume_wait(&probe.vital_metrics_text()) >= 60.0);
         assert_eq!(probe.live(), Ok(()));
         broker.let_pass(Duration::from_mins(5));
         assert!(probe.live().unwrap_err().contains("append"));

@@ -14,8 +14,10 @@ use std::collections::BTreeMap;
 
 /// The page of the manual that has a section for each alert.
 const RUNBOOKS: &str = "docs/kubernetes/runbooks.md";
+const SENDS: &str = "request_code=~\"send_message|send_message_v2|send_batch_message\"";
 
-/// When an alert holds. `SELF` in an expression stands for the cluster's own series.
+/// When an alert holds. `SELF` in an expression stands for the cluster's own series, `SENDS` for the requests
+/// that send messages, and `CANDIDATES` for the number of a group's members that are not learners.
 #[derive(Clone, Copy)]
 enum Condition {
     /// While this expression has a result.
@@ -36,7 +38,7 @@ const LAST_PART: i64 = 8;
 const DAY_SECONDS: i64 = 86_400;
 
 /// Name, condition, for how long, severity, and what it means.
-const ALERTS: [(&str, Condition, &str, &str, &str); 31] = [
+const ALERTS: [(&str, Condition, &str, &str, &str); 38] = [
     (
         "RocketMQPodDown",
         Pod("up", "== 0"),
@@ -106,6 +108,77 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 31] = [
         "1m",
         "critical",
         "a broker cannot read or write its volume",
+    ),
+    (
+        "RocketMQVolumeHung",
+        Pod("rocketmq_store_volume_wait_seconds", "> 10"),
+        "0m",
+        "critical",
+        "flushes on {{ $labels.pod }} have hung for {{ printf \"%.0f\" $value }} s",
+    ),
+    (
+        "RocketMQMemberCutOff",
+        While(
+            "max without (rocketmq_rs_role) (rocketmq_replication_impaired{SELF,kind=~\"NoReplicas|NoNameServer\"}) == 1",
+        ),
+        "1m",
+        "critical",
+        "{{ $labels.pod }} runs, but is cut off from servers that it needs ({{ $labels.kind }})",
+    ),
+    (
+        "RocketMQMemberSlow",
+        // A broker without controllers reports no impairment.
+        While(
+            "max without (rocketmq_rs_role, kind) (rocketmq_replication_impaired{SELF,kind=~\"SlowVolume|Starved\"} == 1 or \
+             rate(rocketmq_store_flush_seconds_total{SELF}[2m]) / rate(rocketmq_store_flushes_total{SELF}[2m]) > 2)",
+        ),
+        "5m",
+        "warning",
+        "{{ $labels.pod }} has a slow volume or too little processor time",
+    ),
+    (
+        "RocketMQSendsFailing",
+        // The wait is longer than the window, so one failover does not fire it. Only a proxy counts the sends that
+        // reach no broker.
+        While(
+            "sum by (rocketmq_rs_group) (rate(rocketmq_rpc_latency_count{SELF,SENDS,response_code!=\"success\"}[2m])) / \
+             sum by (rocketmq_rs_group) (rate(rocketmq_rpc_latency_count{SELF,SENDS}[2m])) > 0.05 or \
+             sum by (rocketmq_rs_group) (rate(rocketmq_proxy_requests_total{SELF,rpc=\"SendMessage\",code!=\"20000\"}[2m])) / \
+             sum by (rocketmq_rs_group) (rate(rocketmq_proxy_requests_total{SELF,rpc=\"SendMessage\"}[2m])) > 0.05",
+        ),
+        "3m",
+        "critical",
+        "more than 5% of the sends to a broker group or to the proxies fail",
+    ),
+    (
+        "RocketMQSendsSlow",
+        While(
+            "sum by (rocketmq_rs_group) (rate(rocketmq_rpc_latency_sum{SELF,SENDS}[2m])) / \
+             sum by (rocketmq_rs_group) (rate(rocketmq_rpc_latency_count{SELF,SENDS}[2m])) > 250",
+        ),
+        "5m",
+        "warning",
+        "sends to a broker group take more than 250 ms on average",
+    ),
+    (
+        "RocketMQBrokerNotReady",
+        While(
+            "max without (rocketmq_rs_role) (rocketmq_ready{SELF,rocketmq_rs_group!=\"\"}) == 0 \
+             unless on (rocketmq_rs_group) rocketmq_restore_planned_bytes{SELF}",
+        ),
+        "10m",
+        "warning",
+        "{{ $labels.pod }} runs but is not ready",
+    ),
+    (
+        "RocketMQInSyncSetSmall",
+        While(
+            "max by (rocketmq_rs_group) (rocketmq_replication_in_sync_brokers{SELF} and \
+             rocketmq_replication_master{SELF} == 1) < CANDIDATES",
+        ),
+        "15m",
+        "warning",
+        "a broker group has fewer members in sync than it should, so the next fault may stop it",
     ),
     (
         "RocketMQLogDamaged",
@@ -365,16 +438,21 @@ pub(super) fn rules(build: &Build<'_>, owner: &OwnerReference) -> Option<Object>
         .runbook_url
         .as_deref()
         .unwrap_or(RUNBOOKS);
+    let candidates = crate::ha_keys::candidates(&build.cluster.spec).to_string();
     let rules: Vec<Value> = ALERTS
         .iter()
         .map(|(name, condition, time, severity, text)| {
+            let expression = condition
+                .expression(build)
+                .replace("SENDS", SENDS)
+                .replace("CANDIDATES", &candidates);
             json!({
                 "alert": name,
                 "annotations": {
                     "runbook_url": format!("{runbooks}#{}", name.to_lowercase()),
                     "summary": format!("{}: {text}", names.cluster()),
                 },
-                "expr": condition.expression(build).replace("SELF", &own),
+                "expr": expression.replace("SELF", &own),
                 "for": time,
                 // Aggregations drop these labels, and Alertmanager would merge the alerts of two clusters.
                 "labels": {

@@ -5,6 +5,7 @@
 
 mod forward;
 mod group;
+mod health;
 mod integrity;
 mod lag;
 
@@ -12,6 +13,7 @@ use rmq_protocol::{body::ConsumeType, remoting::version_name};
 use rmq_types::system;
 
 use crate::{
+    clock,
     config::parse_labels,
     features::Features,
     metrics::{
@@ -39,6 +41,16 @@ const PROCESSORS: [&str; 10] = [
 /// Renders all metrics in Prometheus' text form.
 #[must_use]
 pub(crate) fn render(features: &Features) -> String {
+    render_parts(features, &[vital, detailed])
+}
+
+/// Renders the metrics that show a stall. Unlike the others, they read nothing from the volume.
+#[must_use]
+pub(crate) fn render_vital(features: &Features) -> String {
+    render_parts(features, &[vital])
+}
+
+fn render_parts(features: &Features, parts: &[fn(&mut Page, &Features)]) -> String {
     let identity = &features.shared.identity;
     let settings = features.shared.settings.get();
     let mut common = vec![
@@ -50,20 +62,31 @@ pub(crate) fn render(features: &Features) -> String {
     common.extend(parse_labels(&settings.metrics_label).unwrap_or_default());
     let mut text = String::with_capacity(32 * 1024);
     let mut page = Page::with_labels(&mut text, &common);
-    sizes(&mut page, features);
-    requests(&mut page, &features.shared.stats);
-    incoming(&mut page, &features.shared.stats);
-    outgoing(&mut page, &features.shared.stats);
-    connections(&mut page, &features.shared.sessions);
-    storage(&mut page, &features.shared);
-    features.shared.reads.cold.metrics(&mut page);
-    integrity::figures(&mut page, features);
-    lags(&mut page, features);
-    super::retention::metrics(&mut page, features);
-    features.shared.each_subsystem(|it| it.metrics(&mut page));
-    group::figures(&mut page, &features.shared);
-    forward::render(&mut page, features);
+    for part in parts {
+        part(&mut page, features);
+    }
     text
+}
+
+fn vital(page: &mut Page, features: &Features) {
+    health::render(page, &features.shared);
+    requests(page, &features.shared.stats);
+    clock::metrics(&features.shared.process.clock, page);
+    group::figures(page, &features.shared);
+    forward::render(page, features);
+}
+
+fn detailed(page: &mut Page, features: &Features) {
+    sizes(page, features);
+    incoming(page, &features.shared.stats);
+    outgoing(page, &features.shared.stats);
+    connections(page, &features.shared.sessions);
+    storage(page, &features.shared);
+    features.shared.reads.cold.metrics(page);
+    integrity::figures(page, features);
+    lags(page, features);
+    super::retention::metrics(page, features);
+    features.shared.each_subsystem(|it| it.metrics(page));
 }
 
 /// Counts of topics, groups and waiting requests.

@@ -111,6 +111,75 @@ RocketMQStorageFault:
     rocketmq_store_io_fault{$master}: 0x4 1x3 0x4
   quiet: [5, 10]
   fires: [6]
+RocketMQVolumeHung:
+- name: a short wait, and then a hang that outlasts the failover
+  series:
+    rocketmq_store_volume_wait_seconds{$master}: 0 2 12 stale
+    rocketmq_store_volume_wait_seconds{$demoted}: _x3 72 0
+  quiet: [1, 4]
+  fires: [2, 3]
+RocketMQMemberCutOff:
+- name: no NameServer, beside a member that is only slow
+  series:
+    rocketmq_replication_impaired{$master,kind="NoNameServer"}: 0x4 1x3 0
+    rocketmq_replication_impaired{$replica,kind="Starved"}: 1x9
+  quiet: [5, 9]
+  fires: [6]
+RocketMQMemberSlow:
+- name: a change of role and of kind does not restart the wait
+  series:
+    rocketmq_replication_impaired{$master,kind="Starved"}: 0 1x2 stale
+    rocketmq_replication_impaired{$demoted,kind="SlowVolume"}: _x4 1x3 0
+  quiet: [5, 8]
+  fires: [6]
+- name: a broker without controllers
+  series:
+    rocketmq_store_flushes_total{$master}: 0+10x20
+    rocketmq_store_flush_seconds_total{$master}: 0+1x9 60+50x10
+  quiet: [9, 14]
+  fires: [16]
+RocketMQSendsFailing:
+- name: one failover, and then lasting failures
+  series:
+    rocketmq_rpc_latency_count{$master,request_code="send_message_v2",response_code="success"}: 0+100x20
+    rocketmq_rpc_latency_count{$master,request_code="send_message_v2",response_code="system_busy"}: 0 0 90x7 120+30x10
+    rocketmq_rpc_latency_count{$master,request_code="pull_message",response_code="pull_not_found"}: 0+100x20
+  quiet: [3, 4, 5, 6, 12]
+  fires: [13]
+- name: the proxies reach no broker
+  series:
+    rocketmq_proxy_requests_total{$proxy,rpc="SendMessage",code="20000"}: 0+100x5 500x9
+    rocketmq_proxy_requests_total{$proxy,rpc="SendMessage",code="50400"}: _x6 100+100x9
+  quiet: [6]
+  fires: [10]
+RocketMQSendsSlow:
+- name: from 2 ms to a second
+  series:
+    rocketmq_rpc_latency_count{$master,request_code="send_message_v2"}: 0+10x20
+    rocketmq_rpc_latency_sum{$master,request_code="send_message_v2"}: 0+20x9 10000+10000x10
+  quiet: [9, 14]
+  fires: [15]
+RocketMQBrokerNotReady:
+- name: the first fault
+  series:
+    rocketmq_ready{$master}: 1 0x11 1
+  quiet: [10, 13]
+  fires: [11]
+- name: a standby and its proxy
+  series:
+    rocketmq_ready{$master}: "0x15"
+    rocketmq_ready{$proxy}: "0x15"
+    rocketmq_restore_planned_bytes{$master}: 1x15
+  quiet: [15]
+RocketMQInSyncSetSmall:
+- name: only the master's count matters
+  series:
+    rocketmq_replication_master{$master}: 1x20
+    rocketmq_replication_in_sync_brokers{$master}: 3 1x16 3
+    rocketmq_replication_master{$replica}: "0x20"
+    rocketmq_replication_in_sync_brokers{$replica}: 3x20
+  quiet: [15, 18]
+  fires: [16]
 RocketMQLogDamaged:
 - name: the first fault
   series:

@@ -178,7 +178,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 0119e3550e5f24cb
+    rocketmq.rs/applied-hash: bbe2322125ae1014
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -299,6 +299,94 @@ spec:
         namespace: mq
         rocketmq_rs_cluster: shop
         severity: critical
+    - alert: RocketMQVolumeHung
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqvolumehung
+        summary: "shop: flushes on {{ $labels.pod }} have hung for {{ printf \"%.0f\" $value }} s"
+      expr: >-
+        max without (rocketmq_rs_role)
+        (rocketmq_store_volume_wait_seconds{namespace="mq",rocketmq_rs_cluster="shop"}) > 10
+      for: 0m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: critical
+    - alert: RocketMQMemberCutOff
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqmembercutoff
+        summary: "shop: {{ $labels.pod }} runs, but is cut off from servers that it needs ({{ $labels.kind }})"
+      expr: >-
+        max without (rocketmq_rs_role)
+        (rocketmq_replication_impaired{namespace="mq",rocketmq_rs_cluster="shop",kind=~"NoReplicas|NoNameServer"}) == 1
+      for: 1m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: critical
+    - alert: RocketMQMemberSlow
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqmemberslow
+        summary: "shop: {{ $labels.pod }} has a slow volume or too little processor time"
+      expr: >-
+        max without (rocketmq_rs_role, kind)
+        (rocketmq_replication_impaired{namespace="mq",rocketmq_rs_cluster="shop",kind=~"SlowVolume|Starved"} == 1 or
+        rate(rocketmq_store_flush_seconds_total{namespace="mq",rocketmq_rs_cluster="shop"}[2m]) /
+        rate(rocketmq_store_flushes_total{namespace="mq",rocketmq_rs_cluster="shop"}[2m]) > 2)
+      for: 5m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
+    - alert: RocketMQSendsFailing
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqsendsfailing
+        summary: "shop: more than 5% of the sends to a broker group or to the proxies fail"
+      expr: >-
+        sum by (rocketmq_rs_group)
+        (rate(rocketmq_rpc_latency_count{namespace="mq",rocketmq_rs_cluster="shop",request_code=~"send_message|send_message_v2|send_batch_message",response_code!="success"}[2m])) / sum by (rocketmq_rs_group) (rate(rocketmq_rpc_latency_count{namespace="mq",rocketmq_rs_cluster="shop",request_code=~"send_message|send_message_v2|send_batch_message"}[2m])) > 0.05 or sum by (rocketmq_rs_group) (rate(rocketmq_proxy_requests_total{namespace="mq",rocketmq_rs_cluster="shop",rpc="SendMessage",code!="20000"}[2m])) / sum by (rocketmq_rs_group) (rate(rocketmq_proxy_requests_total{namespace="mq",rocketmq_rs_cluster="shop",rpc="SendMessage"}[2m])) > 0.05
+      for: 3m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: critical
+    - alert: RocketMQSendsSlow
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqsendsslow
+        summary: "shop: sends to a broker group take more than 250 ms on average"
+      expr: >-
+        sum by (rocketmq_rs_group)
+        (rate(rocketmq_rpc_latency_sum{namespace="mq",rocketmq_rs_cluster="shop",request_code=~"send_message|send_message_v2|send_batch_message"}[2m])) / sum by (rocketmq_rs_group) (rate(rocketmq_rpc_latency_count{namespace="mq",rocketmq_rs_cluster="shop",request_code=~"send_message|send_message_v2|send_batch_message"}[2m])) > 250
+      for: 5m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
+    - alert: RocketMQBrokerNotReady
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqbrokernotready
+        summary: "shop: {{ $labels.pod }} runs but is not ready"
+      expr: >-
+        max without (rocketmq_rs_role)
+        (rocketmq_ready{namespace="mq",rocketmq_rs_cluster="shop",rocketmq_rs_group!=""}) == 0 unless on (rocketmq_rs_group)
+        rocketmq_restore_planned_bytes{namespace="mq",rocketmq_rs_cluster="shop"}
+      for: 10m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
+    - alert: RocketMQInSyncSetSmall
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqinsyncsetsmall
+        summary: "shop: a broker group has fewer members in sync than it should, so the next fault may stop it"
+      expr: >-
+        max by (rocketmq_rs_group)
+        (rocketmq_replication_in_sync_brokers{namespace="mq",rocketmq_rs_cluster="shop"} and
+        rocketmq_replication_master{namespace="mq",rocketmq_rs_cluster="shop"} == 1) < 3
+      for: 15m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
     - alert: RocketMQLogDamaged
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqlogdamaged

@@ -8716,6 +8716,10 @@ spec:
                 description: The most recent master change.
                 nullable: true
                 properties:
+                  cause:
+                    description: The kind of the previous master's impairment, if it was replaced while it ran.
+                    nullable: true
+                    type: string
                   detectedAt:
                     description: When the loss of the master was detected.
                     format: date-time

@@ -3,8 +3,9 @@
 //! **Invariant:** both get the same texts; only names and commands differ, and come from [`Remedies`].
 
 use rmq_admin::{BrokerRuntime, Controllers, Fault, ends_by_itself};
-use rmq_operator_api::{ConditionReason, LogStatus, Trust, WaitingStatus};
+use rmq_operator_api::{ConditionReason, ImpairmentStatus, LogStatus, Trust, WaitingStatus};
 use rmq_protocol::body::{LogTrust, MemberLog, ReplicasInfo, Waiting};
+use rmq_types::health::Impairment;
 
 /// Most characters of a broker's description of a storage fault.
 const FAULT_MAX: usize = 256;
@@ -67,6 +68,15 @@ pub(crate) fn merged(mut own: LogStatus, reported: Option<MemberLog>) -> LogStat
         own.storage_fault = own.storage_fault.or(fault);
     }
     own
+}
+
+/// The impairment of the member with this name.
+pub(crate) fn impairment(impairment: Impairment, member: &str) -> ImpairmentStatus {
+    ImpairmentStatus {
+        kind: impairment.kind.name().to_owned(),
+        millis: impairment.millis.try_into().unwrap_or(i64::MAX),
+        message: impairment.describe(member),
+    }
 }
 
 /// The most serious fault of a log.

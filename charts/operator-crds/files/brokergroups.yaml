@@ -254,6 +254,10 @@ spec:
                 items:
                   description: One change of master.
                   properties:
+                    cause:
+                      description: The kind of the previous master's impairment, if it was replaced while it ran.
+                      nullable: true
+                      type: string
                     detectedAt:
                       description: When the loss of the master was detected.
                       format: date-time
@@ -381,6 +385,28 @@ spec:
                           format: int64
                           nullable: true
                           type: integer
+                        impairment:
+                          description: >-
+                            Why the member is stalled or slow although it runs, as the controllers last
+                            heard.
+                          nullable: true
+                          properties:
+                            kind:
+                              default: ""
+                              description: "The cause: `HungVolume`, `NoReplicas`, `NoNameServer`, `SlowVolume` or `Starved`."
+                              type: string
+                            message:
+                              default: ""
+                              description: The same for people, with the member's name.
+                              type: string
+                            millis:
+                              default: 0
+                              description: |-
+                                For slowness, the typical delay; otherwise, how long the cause has lasted. The operator updates it
+                                when it has doubled or halved.
+                              format: int64
+                              type: integer
+                          type: object
                         problem:
                           description: What is wrong, and what to do about it.
                           nullable: true

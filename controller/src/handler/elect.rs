@@ -37,7 +37,8 @@ struct Wanted {
     group: BrokerName,
     trigger: Trigger,
     expected: Option<MasterEpoch>,
-    acknowledged: bool,
+    /// Whether the caller accepts a loss, if it says.
+    acknowledged: Option<bool>,
 }
 
 pub(super) async fn elect(core: &Arc<Core>, call: &Call) -> Handled {
@@ -51,7 +52,7 @@ pub(super) async fn elect(core: &Arc<Core>, call: &Call) -> Handled {
         group: BrokerName::parse(&header.broker_name)?,
         trigger,
         expected: header.expected_master_epoch.map(MasterEpoch::new),
-        acknowledged: header.acknowledge_data_loss == Some(true),
+        acknowledged: header.acknowledge_data_loss,
     };
     let until = Instant::now() + ASK_MAX;
     let (leadership, election) = ask(core, &wanted, until).await?;
@@ -93,7 +94,9 @@ async fn ask(
             }
             let settings = settings_of(state);
             let designated = matches!(wanted.trigger, Trigger::Designated(_));
-            let may_lose = wanted.acknowledged || (settings.unclean_allowed && designated);
+            let may_lose = wanted
+                .acknowledged
+                .unwrap_or(settings.unclean_allowed && designated);
             let policy = ElectionPolicy {
                 ack: settings.ack,
                 unclean: if may_lose {

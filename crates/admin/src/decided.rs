@@ -63,6 +63,21 @@ fn members(group: &ReplicasInfo) -> impl Iterator<Item = (&ReplicaIdentity, bool
     set.chain(group.not_in_sync_replicas.iter().map(|one| (one, false)))
 }
 
+/// The elections that another member won than the one before, oldest first, with the ids of both. One that follows
+/// a time without a master gets the cause with which that time began.
+pub(crate) fn master_changes(group: &ReplicasInfo) -> Vec<(i64, i64, PastElection)> {
+    let mut last = None;
+    let mut pending = None;
+    let changes = group.elections.iter().filter_map(|election| {
+        pending = pending.or(election.cause);
+        let to = election.master_broker_id?;
+        let cause = pending.take();
+        let from = last.replace(to).filter(|from| *from != to)?;
+        Some((from, to, PastElection { cause, ..*election }))
+    });
+    changes.collect()
+}
+
 impl GroupSight {
     /// The id of the master at the controllers. A master that serves while they are away, or while they
     /// rebuild their state, counts too.
@@ -116,15 +131,8 @@ impl GroupSight {
 
     /// The elections that another member won than the one before, oldest first, with the ids of both.
     #[must_use]
-    pub fn master_changes(&self) -> Vec<(i64, i64, &PastElection)> {
-        let elections = self.decided.iter().flat_map(|decided| &decided.elections);
-        let mut last: Option<i64> = None;
-        let changes = elections.filter_map(|election| {
-            let to = election.master_broker_id?;
-            let from = last.replace(to).filter(|from| *from != to)?;
-            Some((from, to, election))
-        });
-        changes.collect()
+    pub fn master_changes(&self) -> Vec<(i64, i64, PastElection)> {
+        self.decided.iter().flat_map(master_changes).collect()
     }
 
     /// What the registered member at an address reports.

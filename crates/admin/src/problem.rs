@@ -4,6 +4,7 @@
 //! the cluster may be ready. Tools choose the words for both, and have no rules of their own.
 
 use rmq_protocol::body::{LogTrust, WaitCause, Waiting};
+use rmq_types::health::{Impairment, ImpairmentKind};
 
 use crate::{ClusterView, ControllerOutage, GroupView, MemberView, Presence, ServerView};
 
@@ -18,6 +19,8 @@ pub enum Problem<'a> {
     NoGroup,
     /// A group is not known to accept sends.
     Unwritable(&'a GroupView),
+    /// A group's master runs, but has stalled or reaches no NameServer.
+    StalledMaster(&'a GroupView, &'a MemberView, Impairment),
     /// A NameServer does not respond.
     SilentNameServer(&'a ServerView),
     /// A controller does not respond.
@@ -82,6 +85,7 @@ impl ClusterView {
         all.extend(self.groups.is_empty().then_some(Problem::NoGroup));
         let unwritable = self.groups.iter().filter(|group| !group.is_writable());
         all.extend(unwritable.map(Problem::Unwritable));
+        all.extend(self.groups.iter().filter_map(GroupView::stalled_master));
         let is_silent = |server: &&ServerView| !server.responds();
         let name_servers = self.name_servers.iter().filter(is_silent);
         all.extend(name_servers.map(Problem::SilentNameServer));
@@ -92,7 +96,21 @@ impl ClusterView {
     }
 }
 
+impl MemberView {
+    /// What keeps it from serving although it runs. Slowness does not.
+    #[must_use]
+    pub fn stall(&self) -> Option<Impairment> {
+        self.impairment
+            .filter(|it| it.kind.is_stall() || it.kind == ImpairmentKind::NoNameServer)
+    }
+}
+
 impl GroupView {
+    fn stalled_master(&self) -> Option<Problem<'_>> {
+        let master = self.members.iter().find(|member| member.is_elected)?;
+        Some(Problem::StalledMaster(self, master, master.stall()?))
+    }
+
     /// The problems of members that are down, missing or not routed to.
     #[must_use]
     pub fn absences(&self) -> Vec<Problem<'_>> {

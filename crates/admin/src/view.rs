@@ -5,7 +5,8 @@
 //!
 //! **Invariant:** pure. An expected group or member is listed whether or not it responds.
 
-use rmq_protocol::body::{LogTrust, Waiting};
+use rmq_protocol::body::{MemberLog, Waiting};
+use rmq_types::health::Impairment;
 
 use crate::{Cause, Fault, GroupSight, MemberSight, Survey};
 
@@ -103,6 +104,10 @@ pub struct MemberView {
     pub in_sync: Option<bool>,
     /// What is wrong with its log.
     pub fault: Option<Fault>,
+    /// Whether the controllers have it as master.
+    pub is_elected: bool,
+    /// Why it does not work well, as the controllers last heard. It need not respond for this.
+    pub impairment: Option<Impairment>,
 }
 
 /// Whether a broker responds.
@@ -203,12 +208,15 @@ impl GroupView {
         let ruled = group.replicas().into_iter();
         let ruled = ruled.filter(|(replica, _)| !replica.replaced);
         let mut members: Vec<_> = ruled
-            .map(|(replica, in_sync)| {
-                let trust = replica.log.map(|log| log.trust);
-                MemberView {
-                    in_sync: Some(in_sync),
-                    ..MemberView::of(group, replica.broker_id, &replica.broker_address, trust)
-                }
+            .map(|(replica, in_sync)| MemberView {
+                in_sync: Some(in_sync),
+                is_elected: group.master_id() == Some(replica.broker_id),
+                ..MemberView::of(
+                    group,
+                    replica.broker_id,
+                    &replica.broker_address,
+                    replica.log,
+                )
             })
             .collect();
         let registered = group.members.iter().map(|one| (one.id, &one.addr));
@@ -261,7 +269,8 @@ impl GroupView {
     #[must_use]
     pub fn health(&self) -> Health {
         let mut members = self.members.iter();
-        let is_impaired = members.any(|one| one.in_sync == Some(false) || one.fault.is_some());
+        let is_impaired = members
+            .any(|one| one.in_sync == Some(false) || one.fault.is_some() || one.stall().is_some());
         if !self.master_works {
             Health::Unavailable
         } else if is_impaired || self.writable == Some(false) || !self.absences().is_empty() {
@@ -273,7 +282,7 @@ impl GroupView {
 }
 
 impl MemberView {
-    fn of(group: &GroupSight, id: i64, addr: &str, trust: Option<LogTrust>) -> Self {
+    fn of(group: &GroupSight, id: i64, addr: &str, log: Option<MemberLog>) -> Self {
         let sight = group.members.iter().find(|member| member.addr == addr);
         let presence = match sight.map(|sight| (&sight.runtime, sight.is_active())) {
             None => Presence::Unregistered,
@@ -289,7 +298,9 @@ impl MemberView {
             addr: addr.to_owned(),
             presence,
             in_sync: None,
-            fault: Fault::of(trust, storage_fault, damaged_ranges),
+            fault: Fault::of(log.map(|log| log.trust), storage_fault, damaged_ranges),
+            is_elected: false,
+            impairment: log.and_then(|log| log.impairment),
         }
     }
 }

@@ -180,6 +180,8 @@ words! {
         ForeignLog,
         /// Degraded: a broker cannot read or write its volume.
         StorageFault,
+        /// Degraded: a flush or an append on a broker's volume does not finish.
+        VolumeHung,
         /// Degraded: a log has damaged records that are not repaired yet.
         LogDamaged,
         /// ConfigApplied: all the same.
@@ -446,6 +448,7 @@ const DEGRADED: &[R] = &[
     R::MemberDiverged,
     R::ForeignLog,
     R::StorageFault,
+    R::VolumeHung,
     R::LogDamaged,
     R::StrayMessages,
     R::InvalidSpec,

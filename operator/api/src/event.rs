@@ -94,6 +94,8 @@ words! {
         ForeignLog,
         /// A broker cannot read or write its volume.
         StorageFault,
+        /// A flush or an append on a broker's volume does not finish.
+        VolumeHung,
         /// A log has damaged records that are not repaired yet.
         LogDamaged,
         /// Damaged records were repaired from another member.
@@ -155,6 +157,7 @@ impl EventReason {
             | Self::MemberDiverged
             | Self::ForeignLog
             | Self::StorageFault
+            | Self::VolumeHung
             | Self::LogDamaged
             | Self::ControllersRebuilt
             | Self::LossyElection

@@ -344,6 +344,21 @@ pub struct LogStatus {
     pub storage_fault: Option<String>,
     /// What is wrong, and what to do about it.
     pub problem: Option<String>,
+    /// Why the member is stalled or slow although it runs, as the controllers last heard.
+    pub impairment: Option<ImpairmentStatus>,
+}
+
+/// Why a running member is stalled or slow.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ImpairmentStatus {
+    /// The cause: `HungVolume`, `NoReplicas`, `NoNameServer`, `SlowVolume` or `Starved`.
+    pub kind: String,
+    /// For slowness, the typical delay; otherwise, how long the cause has lasted. The operator updates it
+    /// when it has doubled or halved.
+    pub millis: i64,
+    /// The same for people, with the member's name.
+    pub message: String,
 }
 
 impl LogStatus {

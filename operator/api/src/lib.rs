@@ -111,8 +111,8 @@ pub use duration::{DurationError, DurationText, LongDurationText};
 pub use event::{EventKind, EventReason};
 pub use group::{
     BrokerGroup, BrokerGroupSpec, BrokerGroupStatus, DrainPhase, DrainStatus, GroupSummary,
-    LogStatus, MasterStatus, MemberRole, MemberStatus, ReadCandidate, ReadRouting, RoutesStatus,
-    SafetyStatus, Transition, Trust, WaitingStatus, ZoneReads,
+    ImpairmentStatus, LogStatus, MasterStatus, MemberRole, MemberStatus, ReadCandidate,
+    ReadRouting, RoutesStatus, SafetyStatus, Transition, Trust, WaitingStatus, ZoneReads,
 };
 pub use manifest::{
     MANIFEST_BYTES_MAX, Manifest, ManifestError, parse_manifest, read_manifest, write_manifest,

@@ -252,6 +252,9 @@ pub struct FailoverRecord {
     pub epoch: i64,
     /// Reason for the change.
     pub reason: String,
+    /// The kind of the previous master's impairment, if it was replaced while it ran.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// When the loss of the master was detected.
     pub detected_at: Time,
     /// When the group accepted sends again.

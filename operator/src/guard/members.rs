@@ -31,7 +31,7 @@ impl Case<'_> {
             Invariant::I4,
             "the group has not completed its cut-over",
         )?;
-        let Some(master) = group.master() else {
+        let Some(master) = group.master().or_else(|| group.hung_master()) else {
             return self.refuse(Invariant::I6, "the master does not respond");
         };
         self.ensure(
@@ -47,7 +47,8 @@ impl Case<'_> {
         let pod = group.pod(ordinal);
         let fenced = pod.is_some_and(|pod| pod.fence_asked);
         self.ensure(!fenced, Invariant::I2, "the member is fenced")?;
-        let healthy = pod.is_some_and(crate::observe::PodSeen::is_healthy);
+        // A replica is not ready while its master sends nothing.
+        let healthy = pod.is_some_and(|pod| !pod.deleting && (pod.ready || group.is_hung(master)));
         self.ensure(healthy, Invariant::I2, "the member's pod is not ready")
     }
 
@@ -78,7 +79,8 @@ impl Case<'_> {
         let sync = self.controlled(group)?;
         self.same_epoch(sync, epoch)?;
         // The controllers have refused a safe election, or a person has to choose between two logs.
-        let undecided = sync.is_waiting() || group.settles_divergence(ordinal);
+        let undecided =
+            sync.is_waiting() || group.settles_divergence(ordinal) || group.hung_master().is_some();
         self.ensure(
             sync.master.is_none() || undecided,
             Invariant::I1,

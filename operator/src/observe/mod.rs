@@ -6,6 +6,7 @@
 pub mod model;
 mod model_archive;
 mod model_backlog;
+mod model_health;
 mod model_migration;
 mod model_move;
 pub mod model_pod;

@@ -7,7 +7,7 @@ use super::{Backlog, PodSeen, VolumeSeen};
 use rmq_admin::{ReplicaLag, Risk};
 use rmq_operator_api::{DrainPhase, LogStatus, OutsideEndpoints};
 use rmq_protocol::body::{LogTrust, MemberLog, WaitCause, Waiting};
-use rmq_types::Timestamp;
+use rmq_types::{Timestamp, health::Impairment};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What somebody said when asked.
@@ -261,6 +261,8 @@ pub struct GroupSeen {
     pub volumes: BTreeMap<i32, VolumeSeen>,
     /// What its brokers say by the pod's ordinal.
     pub brokers: BTreeMap<i32, Answer<BrokerSeen>>,
+    /// The ids of the brokers that do not respond, by ordinal, where the controllers know their addresses.
+    pub silent_ids: BTreeMap<i32, i64>,
     /// What it still holds, while it is drained.
     pub backlog: Option<Answer<Backlog>>,
     /// What the controllers say; none without controllers.
@@ -382,6 +384,8 @@ pub struct ElectionSeen {
     pub master: Option<i64>,
     /// Asked for while the master before it counted as alive: a switchover, not a failover.
     pub planned: bool,
+    /// What was wrong with the master before it, if that was replaced while it ran.
+    pub cause: Option<Impairment>,
 }
 
 /// Broker id of a member that has none yet.
@@ -509,20 +513,22 @@ impl GroupSeen {
     }
 
     /// The member that could be master instead of the one that is: it has everything, is in service on
-    /// a node that stays, and passes `fits`. Of several the one with the longest log, then the lowest
-    /// ordinal.
+    /// a node that stays, and passes `fits`. Of several the healthiest, then the one with the longest log,
+    /// then the lowest ordinal.
     pub fn successor(&self, fits: impl Fn(&PodSeen) -> bool) -> Option<&PodSeen> {
         let master = self.master();
         self.pods
             .iter()
             .filter(|pod| Some(pod.ordinal) != master && pod.is_healthy() && !pod.node_closed)
-            .filter(|pod| !pod.fence_asked)
+            .filter(|pod| !pod.fence_asked && !self.is_hung(pod.ordinal))
             .filter(|pod| self.in_sync(pod.ordinal) && fits(pod))
             .min_by_key(|pod| {
                 let end = self
                     .broker(pod.ordinal)
                     .map_or(0, |broker| broker.max_offset);
-                (std::cmp::Reverse(end), pod.ordinal)
+                let is_impaired = self.impairment(pod.ordinal).is_some();
+                let was_slow = self.left_for_slowness_at(pod.ordinal).is_some();
+                (is_impaired, was_slow, std::cmp::Reverse(end), pod.ordinal)
             })
     }
 

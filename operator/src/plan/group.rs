@@ -113,6 +113,11 @@ fn waiting_for_pods(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted:
     draft.wait(component, name, WaitKind::Provisioning, &reason);
 }
 
+/// A request to a member that hangs or cannot end would fail, and hold up the group's later steps, such as a switchover.
+fn takes_changes(seen: &GroupSeen, ordinal: i32) -> bool {
+    !seen.is_hung(ordinal) && seen.pod(ordinal).is_none_or(|pod| !pod.deleting)
+}
+
 /// Live keys that differ, and those that were set once and are no longer asked for.
 fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWanted) {
     // A temporary member that leaves is stopping, and would refuse them.
@@ -121,6 +126,9 @@ fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWante
         .filter(|_| seen.extra().is_none())
         .map(|it| it.ordinal);
     for (ordinal, broker) in seen.known_brokers().filter(|it| Some(it.0) != leaver) {
+        if !takes_changes(seen, ordinal) {
+            continue;
+        }
         let mut keys = different(&wanted.live_config, &broker.config);
         for key in &seen.managed_keys {
             if let (false, Some(default)) = (
@@ -242,7 +250,7 @@ pub(super) fn open_heirs(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
         return;
     }
     for (ordinal, other) in seen.known_brokers() {
-        if !other.takes_sends() && other.recovered {
+        if !other.takes_sends() && other.recovered && takes_changes(seen, ordinal) {
             draft.step(Step::OpenGroup {
                 group: index,
                 ordinal,

@@ -12,6 +12,8 @@ const CALM_MILLIS: i64 = 60_000;
 const DOUBLINGS_MAX: usize = 6;
 /// Long enough to hold [`DOUBLINGS_MAX`] of the longest waits.
 const MEMORY_MILLIS: i64 = 8 * 3_600_000;
+/// The controllers move a slow master ever more rarely until a day has passed, so an earlier return could last for hours.
+const SLOWNESS_MILLIS: i64 = 24 * 3_600_000;
 
 pub(super) fn plan(draft: &mut Draft<'_>) {
     let (observed, desired, plan) = (draft.observed, draft.desired, &draft.plan);
@@ -45,9 +47,12 @@ fn way_back(draft: &Draft<'_>, index: i32, wanted: &GroupWanted) -> Option<Step>
     let elected_at = sync.elections.last().map(|it| it.at);
     let pod = seen.successor(|pod| {
         let calm_since = pod.ready_since.max(elected_at);
+        let slow_at = seen.left_for_slowness_at(pod.ordinal);
         is_there(pod)
             && pod.ordinal < wanted.candidates()
             && would_stay(seen, pod, master)
+            && seen.impairment(pod.ordinal).is_none()
+            && slow_at.is_none_or(|at| draft.now.since(at) >= SLOWNESS_MILLIS)
             && calm_since.is_some_and(|at| draft.now.since(at) >= calm_millis)
     })?;
     let why = SwitchReason::Zone;

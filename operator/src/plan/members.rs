@@ -74,10 +74,10 @@ pub(super) fn switch_over(group: i32, pod: &PodSeen, epoch: i64, why: SwitchReas
     }
 }
 
-/// The pod that shall be master whatever is lost: while nobody is, or to settle a divergence.
+/// The pod that shall be master whatever is lost: while nobody is, while the master hangs, or to settle a divergence.
 fn forced<'a>(seen: &'a GroupSeen, sync: &SyncStateSeen) -> Option<&'a PodSeen> {
     let mut pods = seen.pods.iter();
-    let open = sync.master.is_none() || sync.is_waiting();
+    let open = sync.master.is_none() || sync.is_waiting() || seen.hung_master().is_some();
     pods.find(|pod| {
         pod.force_asked == Some(sync.epoch) && (open || seen.settles_divergence(pod.ordinal))
     })
@@ -91,7 +91,7 @@ fn successor<'a>(
     wanted: &GroupWanted,
 ) -> Option<(&'a PodSeen, SwitchReason)> {
     let epoch = seen.sync.as_ref()?.epoch;
-    let master = seen.pod(seen.master()?)?;
+    let master = seen.pod(seen.master().or_else(|| seen.hung_master())?)?;
     let asked = seen
         .pods
         .iter()
@@ -101,7 +101,7 @@ fn successor<'a>(
     // One that cannot follow keeps no master from leaving.
     let leaves = !stays(master) || master.fence_asked || has_to_leave(seen, master).is_some();
     let fits = |pod: &PodSeen| seen.successor(|fit| fit.ordinal == pod.ordinal).is_some();
-    if let Some(pod) = asked.filter(|pod| !leaves || fits(pod)) {
+    if let Some(pod) = asked.filter(|pod| !leaves || fits(pod) || seen.is_hung(master.ordinal)) {
         return Some((pod, SwitchReason::Asked));
     }
     let (found, why) = if !stays(master) {

@@ -15,6 +15,9 @@ use crate::observe::{Answer, GroupSeen, ObjectsState, Observed, PodSeen, Risk, S
 use rmq_operator_api::UpdateType;
 use rmq_types::Timestamp;
 
+/// How long a rollout spares a member that was too slow as master. It cannot wait for ever: the update may be the cure.
+const SLOWNESS_MILLIS: i64 = 15 * 60_000;
+
 pub(super) fn plan(draft: &mut Draft<'_>) {
     let observed = draft.observed;
     if observed.has_unread_template() {
@@ -418,6 +421,16 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
         });
         return;
     }
+    if let Some(hung) = seen.pods.iter().find(|pod| seen.is_hung(pod.ordinal)) {
+        let reason = seen.culprit(hung.ordinal).unwrap_or_default();
+        draft.wait(
+            component,
+            Some(hung.name.clone()),
+            WaitKind::Rollout,
+            &reason,
+        );
+        return;
+    }
     let mut others = seen.pods.iter();
     if let Some(other) = others.find(|pod| !pod.is_healthy() || pod.fence_asked) {
         let name = &other.name;
@@ -514,12 +527,21 @@ fn hands_over(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> bool {
 fn take_over(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, master: &PodSeen) {
     let revision = newest(seen.set.as_ref());
     let epoch = seen.sync.as_ref().map_or(0, |sync| sync.epoch);
-    if let Some(pod) = seen.successor(|pod| !pod.is_outdated(revision)) {
+    let is_updated = |pod: &PodSeen| !pod.is_outdated(revision);
+    let is_rested = |pod: &PodSeen| {
+        let slow_at = seen.left_for_slowness_at(pod.ordinal);
+        slow_at.is_none_or(|at| draft.now.since(at) >= SLOWNESS_MILLIS)
+    };
+    if let Some(pod) = seen.successor(|pod| is_updated(pod) && is_rested(pod)) {
         let step = members::switch_over(index, pod, epoch, SwitchReason::Update);
         draft.step(step);
         return;
     }
-    let reason = "no updated member is in sync to take over as master";
+    let reason = if seen.successor(is_updated).is_some() {
+        "the member that would take over was too slow as master a short while ago"
+    } else {
+        "no updated member is in sync to take over as master"
+    };
     let (component, pod) = (Component::Group(index), Some(master.name.clone()));
     draft.wait(component, pod, WaitKind::Rollout, reason);
 }

@@ -66,7 +66,8 @@ pub(super) fn log(
         seen.broker(pod.ordinal),
         seen.diverged.contains(&pod.ordinal),
     );
-    if broker.is_none() && !diverged {
+    let impairment = seen.impairment(pod.ordinal);
+    if broker.is_none() && !diverged && impairment.is_none() {
         return None;
     }
     let own = broker.map(|broker| broker.store.clone());
@@ -83,6 +84,7 @@ pub(super) fn log(
     };
     let master = seen.sync.as_ref().and_then(|sync| sync.master);
     log.problem = logs::problem(&log, id, master, &plugin);
+    log.impairment = impairment.map(|it| logs::impairment(it, &pod.name));
     Some(log)
 }
 
@@ -124,7 +126,10 @@ pub(super) fn fault(
         );
         return Some((ConditionReason::GroupWaiting, message));
     }
-    let (member, fault) = group.fault()?;
+    let Some((member, fault)) = group.fault() else {
+        let hung = seen.pods.iter().find(|pod| seen.is_hung(pod.ordinal))?;
+        return Some((ConditionReason::VolumeHung, seen.culprit(hung.ordinal)?));
+    };
     let pod = seen.pod(member.id as i32)?;
     let used = seen
         .broker(pod.ordinal)

@@ -231,6 +231,8 @@ fn of_degraded(degraded: &Change<'_>, add: &mut impl FnMut(EventReason, &str)) {
     if degraded.after.status == "True" && !degraded.same_reason() {
         let reason = if degraded.is(R::VolumeLost) || degraded.is(R::VolumeDeleted) {
             EventReason::VolumeLost
+        } else if degraded.is(R::VolumeHung) {
+            EventReason::VolumeHung
         } else {
             EventReason::PodStuck
         };
@@ -292,7 +294,12 @@ pub fn of_group_change(
         after.history.first(),
         after.history.first() != before.history.first(),
     ) {
-        let text = format!("{} is master in epoch {}", record.to, record.epoch);
+        let why = record
+            .cause
+            .as_ref()
+            .map(|_| format!(": {}", record.reason))
+            .unwrap_or_default();
+        let text = format!("{} is master in epoch {}{why}", record.to, record.epoch);
         add(EventReason::MasterElected, &text);
     }
     of_elections(before, after, &mut add);

@@ -152,6 +152,9 @@ fn lost_master(seen: &GroupSeen) -> bool {
 }
 
 fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
+    if let Some(culprit) = seen.hung_master().and_then(|ordinal| seen.culprit(ordinal)) {
+        return culprit;
+    }
     if let (true, Some((has, min))) = (seen.is_writable(), lacking(facts, index, seen)) {
         return format!("{has} members are in sync, but replication.minInSync requires {min}");
     }

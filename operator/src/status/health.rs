@@ -88,6 +88,7 @@ fn not_ready(facts: &Facts<'_>) -> Option<(R, String)> {
             Some(why) => (reason, format!("{message}: {why}")),
             None => (R::Provisioning, format!("{} is being created", group.name)),
         }),
+        Problem::StalledMaster(..) => Some((reason, message)),
         // A pod's state says more than its server's silence.
         _ if reason == R::NotReady => of_kubernetes().or(Some((reason, message))),
         _ => Some((reason, message)),

@@ -29,22 +29,24 @@ pub(super) fn history(
         if let Some(from) = from.replace(to.clone()).filter(|from| *from != to) {
             // Controllers of an earlier version do not say.
             let switched = election.planned || previous.target_master.as_ref() == Some(&to);
-            let planned = switched || was_evicted(seen, previous, &from);
-            count += i64::from(!planned);
             let lost_at = lost_before(sync, at).unwrap_or(election);
+            let cause = lost_at.cause.or(election.cause);
+            // A fault is counted as a failover, however gently the controllers have moved the master.
+            let planned = cause.is_none() && (switched || was_evicted(seen, previous, &from));
+            count += i64::from(!planned);
+            let reason = match cause {
+                Some(cause) => cause.describe(&from),
+                None if switched => "a planned switchover made another member master".to_owned(),
+                None if planned => "the master was evicted and handed over".to_owned(),
+                None => "the master was lost".to_owned(),
+            };
             let record = FailoverRecord {
                 group: seen.broker_name.clone(),
                 from: Some(from),
                 to,
                 epoch: election.epoch,
-                reason: if switched {
-                    "a planned switchover made another member master"
-                } else if planned {
-                    "the master was evicted and handed over"
-                } else {
-                    "the master was lost"
-                }
-                .to_owned(),
+                reason,
+                cause: cause.map(|cause| cause.kind.name().to_owned()),
                 detected_at: time(lost_at.at),
                 writable_at: None,
                 rto_millis: (lost_at.epoch != election.epoch)

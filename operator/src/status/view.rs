@@ -90,6 +90,8 @@ pub(super) fn group(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> GroupVie
             Presence::Silent(NOT_SERVING.into())
         },
         in_sync: None,
+        is_elected: seen.elected() == Some(pod.ordinal),
+        impairment: seen.impairment(pod.ordinal),
         fault: durability::log(facts, index, seen, pod)
             .as_ref()
             .and_then(logs::fault),
@@ -135,6 +137,7 @@ pub(crate) fn not_ready(view: &ClusterView, problem: Problem<'_>) -> (R, String)
             R::GroupNotWritable,
             format!("{} does not accept sends", group.name),
         ),
+        Problem::StalledMaster(_, master, stall) => (R::NotReady, stall.describe(&master.addr)),
         Problem::SilentNameServer(_) => {
             let up = view.name_servers.iter().filter(|it| it.responds()).count();
             let message = format!("{up} of {} NameServers are ready", view.name_servers.len());

@@ -44,6 +44,17 @@ impl Controllers {
         group: &BrokerName,
         wanted: &Elect,
     ) -> Result<Elected, ControllerError> {
+        self.elect_with(group, wanted, wanted.acknowledge_data_loss.then_some(true))
+            .await
+    }
+
+    /// Without a `consent` to a loss or a denial of it, the controllers' `enableElectUncleanMaster` decides.
+    pub(crate) async fn elect_with(
+        &self,
+        group: &BrokerName,
+        wanted: &Elect,
+        consent: Option<bool>,
+    ) -> Result<Elected, ControllerError> {
         let header = ElectMaster {
             cluster_name: "".into(),
             broker_name: group.as_str().into(),
@@ -51,7 +62,7 @@ impl Controllers {
             designate_elect: wanted.id.is_some(),
             invoke_time: self.admin.options.clock.now().millis(),
             expected_master_epoch: wanted.expected_epoch,
-            acknowledge_data_loss: wanted.acknowledge_data_loss.then_some(true),
+            acknowledge_data_loss: consent,
         };
         let code = request_code::CONTROLLER_ELECT_MASTER;
         let (leader, answer) = self.ask_leader(&request(code, &header), ELECTION).await?;

@@ -11,17 +11,18 @@ use rmq_protocol::{
     header::SendMessageV2,
     remoting::{request_code, response_code},
 };
-use rmq_types::{BrokerName, Moment, system};
+use rmq_types::{BrokerName, Moment, health::ImpairmentKind, system};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Group, Member, Report,
+    Group, Member, Outcome, Report,
     machine::{Action, Election, Event, Switchover},
 };
 use crate::{
     AdminClient, AdminOptions, AskError, Cause, Controllers, Elect, Fence,
     answers::in_parallel,
     client::{refused, request},
+    decided::master_changes,
     is_own_topic,
     send::send_header,
 };
@@ -30,12 +31,37 @@ use crate::{
 const FENCE_MILLIS: u32 = 10_000;
 /// Between two equal questions.
 const ASK_EVERY: Duration = Duration::from_millis(3);
-/// Between two comparisons of whole tables.
+/// Between two comparisons of whole tables, or surveys of the group.
 const COMPARE_EVERY: Duration = Duration::from_millis(100);
 
 impl AdminClient {
     /// Moves the master of a group to the broker with the id `to`, or to the best one.
     pub async fn switch_over(
+        &self,
+        controllers: &Controllers,
+        group: &BrokerName,
+        to: Option<i64>,
+    ) -> Report {
+        let report = self.attempt_switchover(controllers, group, to).await;
+        let has_failed = matches!(
+            report.outcome,
+            Outcome::Refused(_) | Outcome::RolledBack { .. }
+        );
+        // An attempt that reached no controller has seen no epoch.
+        if !has_failed || report.epoch == 0 || report.from.as_ref().is_some_and(Member::is_hung) {
+            return report;
+        }
+        // The controllers hear of a hang only after some seconds, which the attempt has spent waiting for the master.
+        let groups = controllers.groups(std::slice::from_ref(group)).await;
+        let to = match groups.unwrap_or_default().get(group.as_str()) {
+            Some(info) if has_hung_master(info) => to,
+            Some(info) if has_replaced_hung_master(info, report.epoch) => info.master_broker_id,
+            _ => return report,
+        };
+        self.attempt_switchover(controllers, group, to).await
+    }
+
+    async fn attempt_switchover(
         &self,
         controllers: &Controllers,
         group: &BrokerName,
@@ -63,8 +89,8 @@ impl AdminClient {
                 return *report;
             }
             if next == action {
-                let compares = matches!(next, Action::CompareTables { .. });
-                sleep(if compares { COMPARE_EVERY } else { ASK_EVERY }).await;
+                let is_costly = matches!(next, Action::CompareTables { .. } | Action::Look);
+                sleep(if is_costly { COMPARE_EVERY } else { ASK_EVERY }).await;
             } else {
                 tracing::debug!(%group, ?next, "switchover");
             }
@@ -83,7 +109,7 @@ impl AdminClient {
             .remove(group.as_str())
             .ok_or_else(|| format!("the controllers have no broker group {group}"))?;
         let members = in_parallel(members(&info), |mut member| async move {
-            if member.alive {
+            if member.alive && !member.is_hung() {
                 let (epochs, runtime) =
                     tokio::join!(self.epochs(&member.addr), self.runtime(&member.addr));
                 // Only the member can say what it is: the controllers report a Java broker's log too.
@@ -160,15 +186,42 @@ impl AdminClient {
     }
 }
 
+fn has_hung_master(info: &ReplicasInfo) -> bool {
+    let mut members = members(info).into_iter();
+    members.any(|it| Some(it.id) == info.master_broker_id && it.is_hung())
+}
+
+fn has_replaced_hung_master(info: &ReplicasInfo, since_epoch: i32) -> bool {
+    master_changes(info).last().is_some_and(|(.., election)| {
+        let kind = election.cause.map(|cause| cause.kind);
+        election.epoch > since_epoch && kind == Some(ImpairmentKind::HungVolume)
+    })
+}
+
 fn members(info: &ReplicasInfo) -> Vec<Member> {
+    let changes = &master_changes(info);
     let of = |in_sync: bool| {
-        move |replica: &rmq_protocol::body::ReplicaIdentity| Member {
-            id: replica.broker_id,
-            addr: replica.broker_address.clone(),
-            alive: replica.alive,
-            in_sync,
-            log_end: None,
-            logs_tables: false,
+        move |replica: &rmq_protocol::body::ReplicaIdentity| {
+            let left = changes
+                .iter()
+                .rfind(|(from, ..)| *from == replica.broker_id);
+            let cause = left.and_then(|(.., election)| election.cause);
+            let mut member = Member {
+                id: replica.broker_id,
+                addr: replica.broker_address.clone(),
+                alive: replica.alive,
+                in_sync,
+                log_end: None,
+                logs_tables: false,
+                impairment: replica.log.and_then(|log| log.impairment),
+                was_slow: cause.is_some_and(|cause| cause.kind.is_slowness()),
+            };
+            // It is not asked, because it may not respond. No Java broker reports a hang.
+            if member.is_hung() {
+                member.log_end = replica.log.map(|log| log.end);
+                member.logs_tables = true;
+            }
+            member
         }
     };
     let in_sync = info.in_sync_replicas.iter().map(of(true));
@@ -205,13 +258,15 @@ impl Driver<'_> {
                 let compared = self.uncopied(from, to).await;
                 Event::Uncopied(compared.map_err(Cause::from))
             }
-            Action::Elect { id, epoch } => {
+            Action::Elect { id, epoch } | Action::Depose { id, epoch } => {
                 let wanted = Elect {
                     id: Some(*id),
                     expected_epoch: Some(*epoch),
                     acknowledge_data_loss: false,
                 };
-                let elected = self.controllers.elect(group, &wanted).await;
+                // Nobody else has checked the successor of a hung master, whatever the controllers' settings allow.
+                let consent = matches!(action, Action::Depose { .. }).then_some(false);
+                let elected = self.controllers.elect_with(group, &wanted, consent).await;
                 Event::Elected(match elected {
                     Ok(elected) => Election::Held(elected.epoch),
                     // A majority may decide after the leader gave up waiting for it.

@@ -3,6 +3,9 @@
 //! Where the log does not carry topics and groups, they are compared before the fence, which keeps the pause
 //! short, and again behind it, which decides.
 //!
+//! A master whose volume hangs cannot be fenced from here. The controllers then fence it, and they check that the
+//! successor has every acknowledged message. They may elect another member than the one asked for.
+//!
 //! Pure. Whoever drives it performs each [`Action`] and hands its [`Event`] to [`Switchover::step`],
 //! with the time of its own clock.
 //!
@@ -24,6 +27,8 @@ const TABLES_MILLIS: u64 = 20_000;
 const CATCH_UP_MILLIS: u64 = 5_000;
 /// Longest wait until the new master takes writes and every NameServer knows it.
 const VERIFY_MILLIS: u64 = 10_000;
+/// Longest wait for an election that the controllers hold by themselves once they have fenced a hung master.
+const DEPOSE_MILLIS: u64 = 5_000;
 
 /// What the driver does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +56,13 @@ pub enum Action {
     },
     /// Have this broker elected: [`Event::Elected`].
     Elect {
+        /// Its id.
+        id: i64,
+        /// The epoch that ends.
+        epoch: i32,
+    },
+    /// Have the controllers fence a hung master and elect this broker, unless that loses messages: [`Event::Elected`].
+    Depose {
         /// Its id.
         id: i64,
         /// The epoch that ends.
@@ -118,6 +130,9 @@ enum Step {
     Elect,
     /// The election's answer was lost.
     Doubt(String),
+    Depose,
+    /// The request has failed, but the controllers may have fenced the master for it.
+    Successor(Cause),
     Write,
     Route,
     Lift {
@@ -173,6 +188,8 @@ impl Switchover {
             (Step::Tables, Event::Uncopied(uncopied)) => self.compared(now, &uncopied),
             (Step::Elect, Event::Elected(election)) => self.elected(now, election),
             (Step::Doubt(why), Event::Seen(seen)) => self.doubted(now, why, seen),
+            (Step::Depose, Event::Elected(election)) => self.deposed(now, election),
+            (Step::Successor(why), Event::Seen(seen)) => self.sought_successor(now, why, seen),
             (Step::Write, Event::Written(written)) => self.written(now, written),
             (Step::Route, Event::Routed(missing)) => self.routed(now, &missing),
             (Step::Lift { step, why }, Event::Lifted) => {
@@ -187,11 +204,15 @@ impl Switchover {
         let (from, to) = (self.from.addr.clone(), self.to.addr.clone());
         let epoch = self.epoch;
         match &self.step {
-            Step::Look | Step::Doubt(_) => Action::Look,
+            Step::Look | Step::Doubt(_) | Step::Successor(_) => Action::Look,
             Step::Fence => Action::Fence { addr: from, epoch },
             Step::CatchUp => Action::AskEnd { addr: to },
             Step::Tables => Action::CompareTables { from, to },
             Step::Elect => Action::Elect {
+                id: self.to.id,
+                epoch,
+            },
+            Step::Depose => Action::Depose {
                 id: self.to.id,
                 epoch,
             },
@@ -236,6 +257,10 @@ impl Switchover {
         (self.from, self.to) = (from, to);
         if self.from.id == self.to.id {
             return self.finish(Outcome::AlreadyMaster);
+        }
+        if self.from.is_hung() && self.logs_tables() {
+            self.fenced_at = now;
+            return self.go(Step::Depose);
         }
         if self.logs_tables() {
             return self.fence(now);
@@ -339,6 +364,34 @@ impl Switchover {
                 let why = format!("{why}; checking the result also failed: {unseen}");
                 self.finish(Outcome::Unverified { why })
             }
+        }
+    }
+
+    fn deposed(&mut self, now: Moment, election: Election) -> Action {
+        let why = match election {
+            Election::Held(epoch) => return self.verify(now, epoch),
+            Election::Refused(why) => why,
+            Election::Unknown(why) => why.into(),
+        };
+        self.until = now.plus_millis(DEPOSE_MILLIS);
+        self.go(Step::Successor(why))
+    }
+
+    fn sought_successor(&mut self, now: Moment, why: Cause, seen: Result<Group, String>) -> Action {
+        let is_successor = |member: &&Member| member.id != self.from.id;
+        if let Ok(group) = &seen
+            && let Some(winner) = group.master().filter(is_successor)
+        {
+            self.to = winner.clone();
+            return self.verify(now, group.epoch);
+        }
+        match seen {
+            _ if now < self.until => self.action(),
+            Ok(group) if group.epoch == self.epoch => {
+                let step = "replacing a master whose volume hangs";
+                self.finish(Outcome::RolledBack { step, why })
+            }
+            seen => self.doubted(now, why.to_string(), seen),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::super::{Group, Member, Outcome, Report};
 use super::*;
+use rmq_types::health::{Impairment, ImpairmentKind};
 
 fn member(id: i64, end: i64) -> Member {
     Member {
@@ -11,6 +12,7 @@ fn member(id: i64, end: i64) -> Member {
         in_sync: true,
         log_end: Some(end),
         logs_tables: true,
+        ..Member::default()
     }
 }
 
@@ -229,4 +231,83 @@ fn beside_java_the_tables_are_compared_before_and_behind_the_fence() {
     ));
     let outcome = finished(machine.step(at(5040), Event::Lifted)).outcome;
     assert!(matches!(outcome, Outcome::RolledBack { why, .. } if why.contains("topic young")));
+}
+
+fn impaired(index: usize, kind: ImpairmentKind) -> Group {
+    let mut group = group();
+    group.members[index].impairment = Some(Impairment {
+        kind,
+        millis: 12_000,
+    });
+    group
+}
+
+#[test]
+fn a_slow_member_takes_over_only_if_it_is_named_or_alone_and_a_hung_one_never() {
+    let chosen = |group: &Group, wanted| group.choose(wanted).unwrap().1.id;
+    let mut slow = impaired(2, ImpairmentKind::SlowVolume);
+    assert_eq!((chosen(&slow, None), chosen(&slow, Some(3))), (2, 3));
+    slow.members[1].in_sync = false;
+    assert_eq!(chosen(&slow, None), 3);
+    let mut left = group();
+    left.members[2].was_slow = true;
+    assert_eq!(chosen(&left, None), 2);
+    let hung = impaired(2, ImpairmentKind::HungVolume);
+    assert_eq!(
+        refused(Some(3), hung),
+        ["flushes on broker 3 have hung for 12 s"]
+    );
+}
+
+#[test]
+fn a_master_that_reaches_no_name_server_is_fenced_and_moved() {
+    let mut group = impaired(0, ImpairmentKind::NoNameServer);
+    group.lacking_on.push("n1:9876".to_owned());
+    assert!(matches!(begun(None, group).1, Action::Fence { .. }));
+}
+
+/// The controllers have refused to replace a hung master by broker 3.
+fn refused_for_hung_master() -> Switchover {
+    let (mut machine, action) = begun(None, impaired(0, ImpairmentKind::HungVolume));
+    assert_eq!(action, Action::Depose { id: 3, epoch: 4 });
+    let refusal = Event::Elected(Election::Refused("not ready".into()));
+    assert_eq!(machine.step(at(0), refusal), Action::Look);
+    machine
+}
+
+#[test]
+fn whichever_member_follows_a_hung_master_is_verified_and_reported() {
+    let mut machine = refused_for_hung_master();
+    let seen = |epoch, master| {
+        Event::Seen(Ok(Group {
+            epoch,
+            master,
+            ..group()
+        }))
+    };
+    assert_eq!(machine.step(at(1), seen(4, Some(1))), Action::Look);
+    assert_eq!(machine.step(at(2), seen(5, None)), Action::Look);
+    let addr = "b2:10911".to_owned();
+    assert_eq!(
+        machine.step(at(3), seen(6, Some(2))),
+        Action::Write { addr }
+    );
+    machine.step(at(4), Event::Written(Ok(())));
+    let report = finished(machine.step(at(5), Event::Routed(Vec::new())));
+    assert_eq!(report.outcome, Outcome::Completed);
+    assert_eq!((report.to.unwrap().id, report.epoch), (2, 6));
+}
+
+#[test]
+fn a_hung_master_that_the_controllers_keep_stays_with_their_reason() {
+    let action = refused_for_hung_master().step(at(DEPOSE_MILLIS), Event::Seen(Ok(group())));
+    let outcome = finished(action).outcome;
+    assert!(matches!(outcome, Outcome::RolledBack { why, .. } if why.contains("not ready")));
+}
+
+#[test]
+fn a_java_member_follows_no_hung_master_without_a_comparison_of_tables() {
+    let mut mixed = impaired(0, ImpairmentKind::HungVolume);
+    mixed.members[2].logs_tables = false;
+    assert!(matches!(begun(None, mixed).1, Action::CompareTables { .. }));
 }

@@ -9,6 +9,8 @@ mod machine;
 
 pub use machine::{Action, Election, Event, LAG_BYTES_MAX, Switchover};
 
+use rmq_types::health::{Impairment, ImpairmentKind};
+
 #[cfg(doc)]
 use crate::AdminClient;
 use crate::Cause;
@@ -29,6 +31,10 @@ pub struct Member {
     /// Whether it is known to keep topics and groups in the log. A Java broker keeps them beside it, and
     /// they are copied only every few seconds.
     pub logs_tables: bool,
+    /// Why it does not work well, as the controllers last heard.
+    pub impairment: Option<Impairment>,
+    /// Whether its last time as master ended because it was slow. As a replica it may look healthy.
+    pub was_slow: bool,
 }
 
 /// A group before its master changes.
@@ -78,22 +84,30 @@ pub struct Report {
     pub to: Option<Member>,
     /// The epoch in force.
     pub epoch: i32,
-    /// End of the log when writes stopped.
+    /// End of the log when writes stopped. Absent if the master hung, so that the controllers fenced it.
     pub fenced_offset: Option<i64>,
     /// Milliseconds from the moment at which writes stopped until one was taken again.
     pub pause_millis: Option<u64>,
 }
 
 impl Group {
+    fn master(&self) -> Option<&Member> {
+        self.members
+            .iter()
+            .find(|member| Some(member.id) == self.master)
+    }
+
     /// The master and who shall follow it, or every reason against it.
     pub fn choose(&self, wanted: Option<i64>) -> Result<(Member, Member), Vec<String>> {
         let member = |id: i64| self.members.iter().find(|member| member.id == id);
-        let Some(master) = self.master.and_then(member) else {
+        let Some(master) = self.master() else {
             let why = "the group has no master: an election is needed, not a switchover";
             return Err(vec![why.to_owned()]);
         };
         let mut reasons = Vec::new();
-        if !self.lacking_on.is_empty() {
+        // Moving such a master is what repairs its routes.
+        let explains_routes = master.is_hung() || master.suffers(ImpairmentKind::NoNameServer);
+        if !self.lacking_on.is_empty() && !explains_routes {
             let servers = self.lacking_on.join(", ");
             reasons.push(format!(
                 "the master is not registered with NameServer {servers}"
@@ -122,11 +136,18 @@ impl Group {
         format!("there is no broker {id}; known IDs: {}", known.join(", "))
     }
 
-    /// The fit member with the longest log; among equals the one with the lowest id.
+    /// The healthiest of the fit members, then the one with the longest log; among equals the one with the lowest id.
     fn best(&self, master: i64, end: i64, reasons: &mut Vec<String>) -> Option<&Member> {
         let others = self.members.iter().filter(|member| member.id != master);
         let fit = others.clone().filter(|m| m.obstacles(end).is_empty());
-        let best = fit.max_by_key(|m| (m.log_end, std::cmp::Reverse(m.id)));
+        let best = fit.max_by_key(|m| {
+            (
+                m.impairment.is_none(),
+                !m.was_slow,
+                m.log_end,
+                std::cmp::Reverse(m.id),
+            )
+        });
         if best.is_none() {
             let before = reasons.len();
             reasons.extend(others.flat_map(|member| member.obstacles(end)));
@@ -139,6 +160,14 @@ impl Group {
 }
 
 impl Member {
+    fn suffers(&self, kind: ImpairmentKind) -> bool {
+        self.impairment.is_some_and(|it| it.kind == kind)
+    }
+
+    fn is_hung(&self) -> bool {
+        self.suffers(ImpairmentKind::HungVolume)
+    }
+
     /// What keeps it from taking over from a master whose log ends there.
     fn obstacles(&self, master_end: i64) -> Vec<String> {
         let id = self.id;
@@ -146,6 +175,8 @@ impl Member {
             return vec![format!("broker {id} is not alive")];
         }
         let mut found = Vec::new();
+        let hang = self.impairment.filter(|_| self.is_hung());
+        found.extend(hang.map(|hang| hang.describe(&format!("broker {id}"))));
         if !self.in_sync {
             found.push(format!("broker {id} is not in sync"));
         }

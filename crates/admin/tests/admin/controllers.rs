@@ -125,3 +125,36 @@ async fn an_election_names_the_wanted_broker_and_its_conditions() {
     let known: BTreeSet<String> = rig.world.lock().unwrap().brokers.iter().cloned().collect();
     assert!(known.contains(&elected.addr));
 }
+
+#[tokio::test]
+async fn a_hung_master_is_replaced_without_its_help_and_without_consent_to_a_loss() {
+    for is_known in [true, false] {
+        let rig = rig();
+        rig.world.lock().unwrap().hung = Some(1);
+        rig.world.lock().unwrap().is_hang_known = is_known;
+        let report = rig
+            .admin
+            .switch_over(&rig.controllers, &group(), None)
+            .await;
+        assert_eq!(
+            (report.outcome, report.fenced_offset),
+            (Outcome::Completed, None)
+        );
+        let world = rig.world.lock().unwrap();
+        assert_eq!((world.master, world.elections), (2, 1));
+        assert_eq!(world.consent, "false");
+    }
+}
+
+#[tokio::test]
+async fn a_switchover_that_a_failover_overtakes_reports_the_new_master() {
+    let rig = rig();
+    rig.world.lock().unwrap().hung = Some(1);
+    rig.world.lock().unwrap().fails_over = true;
+    let report = rig
+        .admin
+        .switch_over(&rig.controllers, &group(), None)
+        .await;
+    assert_eq!(report.outcome, Outcome::AlreadyMaster);
+    assert_eq!((report.to.unwrap().id, report.epoch), (2, 4));
+}

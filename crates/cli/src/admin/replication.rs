@@ -6,6 +6,7 @@
 use jiff::Timestamp;
 use rmq_admin::{ControllerSight, GroupSight};
 use rmq_protocol::body::{LogTrust, ReplicaIdentity};
+use rmq_types::health::Impairment;
 use serde::Serialize;
 
 use super::{
@@ -95,6 +96,9 @@ struct ChangeView {
     from: i64,
     to: i64,
     unclean: bool,
+    /// What was wrong with the previous master, if it was replaced while it ran.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<Impairment>,
 }
 
 fn last_change(group: &GroupSight) -> Option<ChangeView> {
@@ -106,6 +110,7 @@ fn last_change(group: &GroupSight) -> Option<ChangeView> {
         from,
         to,
         unclean: election.unclean,
+        cause: election.cause,
     })
 }
 
@@ -275,7 +280,11 @@ fn change(broker: &str, last: &ChangeView) -> String {
         ""
     };
     let epoch = last.epoch;
-    format!("{broker}: master moved from {from} to {to}{at} (epoch {epoch}){lost}")
+    let why = last
+        .cause
+        .map(|cause| cause.describe(&format!("broker {from}")));
+    let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+    format!("{broker}: master moved from {from} to {to}{at} (epoch {epoch}){why}{lost}")
 }
 
 #[cfg(test)]
@@ -421,5 +430,21 @@ mod tests {
         alone.decided = None;
         assert!(ReplicationView::of(&alone).is_none());
         assert!(text(&[], &[]).is_empty());
+    }
+
+    #[test]
+    fn a_change_of_master_names_its_cause_also_after_a_time_without_one() {
+        let mut group = group();
+        let kind = rmq_types::health::ImpairmentKind::HungVolume;
+        for winner in [Some(2), None] {
+            let election = &mut group.decided.as_mut().unwrap().elections[1];
+            election.cause = Some(Impairment { kind, millis: 4000 });
+            election.master_broker_id = winner;
+            let line = change("broker-0", &last_change(&group).unwrap());
+            assert!(
+                line.ends_with("): flushes on broker 1 have hung for 4 s"),
+                "{line}"
+            );
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! `admin status`: the whole cluster on one screen.
 //!
 //! **Invariant:** what does not answer stays on the screen. A silent NameServer or broker,
-//! controllers without a leader, a group that is missing or takes no sends, and a log that is not served make the exit code 1.
+//! controllers without a leader, a group that is missing or takes no sends, a stalled master and a log that is not
+//! served make the exit code 1.
 
 use std::collections::BTreeMap;
 
@@ -250,6 +251,11 @@ fn failures(survey: &Survey) -> Vec<String> {
             // Java's NameServers may not report permissions.
             group.writable.map(|_| takes_no_sends(group, sight, outage))
         }
+        Problem::StalledMaster(group, master, stall) => Some(format!(
+            "broker group {} has a stalled master: {}",
+            group.name,
+            stall.describe(&master.addr)
+        )),
         Problem::SilentNameServer(server) => {
             let error = server.error.as_ref()?;
             Some(format!("a NameServer is not responding: {error}"))
@@ -344,6 +350,7 @@ fn warnings(survey: &Survey) -> Vec<String> {
         .chain(absent)
         .chain(users)
         .chain(survey.hidden_messages())
+        .chain(survey.clock_warnings())
         .collect()
 }
 
@@ -504,6 +511,7 @@ mod tests {
     use rmq_protocol::body::{
         KvTable, LogTrust, MemberLog, ReplicaIdentity, ReplicasInfo, WaitCause, Waiting,
     };
+    use rmq_types::health::{Impairment, ImpairmentKind};
 
     fn survey() -> Survey {
         let group = |broker: &str, members| GroupSight {
@@ -752,5 +760,28 @@ mod tests {
         assert!(
             stopped.failures[0].ends_with("no controller is responding: start the controllers")
         );
+    }
+
+    #[test]
+    fn a_stalled_master_is_a_failure_and_a_slow_one_is_a_warning() {
+        for kind in ImpairmentKind::ALL {
+            let impairment = Impairment { kind, millis: 5000 };
+            let mut master = member(1, 500, LogTrust::Trusted);
+            master.log.as_mut().unwrap().impairment = Some(impairment);
+            let culprit = impairment.describe(&master.broker_address);
+            let mut survey = survey();
+            survey.groups.truncate(1);
+            survey.groups[0].decided = Some(ReplicasInfo {
+                in_sync_replicas: vec![master],
+                master_broker_id: Some(1),
+                ..ReplicasInfo::default()
+            });
+            assert_eq!(failures(&survey).is_empty(), kind.is_slowness());
+            assert_eq!(warnings(&survey), [format!("broker-0: {culprit}")]);
+            let broker = String::new();
+            survey.groups[0].members[0].runtime = Err(AskError::NoMaster { broker });
+            let is_named = failures(&survey).concat().contains(&culprit);
+            assert_eq!(is_named, !kind.is_slowness());
+        }
     }
 }

@@ -103,6 +103,11 @@ fn text(view: &SwitchoverView) -> String {
     };
     let (from, to) = (named(&view.from), named(&view.to));
     match view.outcome {
+        "completed" if view.fenced_offset.is_none() => format!(
+            "{group}: {to} is master in epoch {}, replacing {from}\nthe old master's volume hung, \
+             so the controllers fenced it and chose the successor",
+            view.epoch
+        ),
         "completed" => format!(
             "{group}: {to} is master in epoch {}, replacing {from}\nwrites paused for {} ms; the \
              new master had every message up to log offset {}",

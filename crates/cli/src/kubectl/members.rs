@@ -60,6 +60,7 @@ pub(crate) fn notes(name: &str, group: &BrokerGroupStatus) -> Vec<String> {
             continue;
         };
         lines.extend(log.problem.iter().map(|problem| format!("{pod} {problem}")));
+        lines.extend(log.impairment.iter().map(|it| it.message.clone()));
         if log.damage_found > 0 {
             lines.push(format!(
                 "{pod} has found damage since it started (ranges found: {}, repaired: {})",

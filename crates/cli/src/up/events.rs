@@ -30,6 +30,22 @@ pub(super) fn news(before: &Snapshot, after: &Snapshot) -> Vec<String> {
         .collect()
 }
 
+/// Whether a note differs from all that were `said` in more than a measured time, which changes with every check.
+pub(super) fn is_new(note: &str, said: &[String]) -> bool {
+    let timeless = |note: &str| {
+        let mut words = Vec::new();
+        for word in note.split(' ') {
+            if matches!(word, "s" | "ms") {
+                words.pop();
+            }
+            words.push(word);
+        }
+        words.join(" ")
+    };
+    said.iter()
+        .all(|earlier| timeless(earlier) != timeless(note))
+}
+
 fn line(name: &str, old: &ProcessState, new: &ProcessState) -> Option<String> {
     let reason = new.reason.as_deref().unwrap_or("no reason given");
     match new.phase {
@@ -95,5 +111,12 @@ mod tests {
         );
         assert_eq!(said(state(Phase::Starting, None), not_ready), None);
         assert_eq!(said(ready.clone(), ready), None);
+    }
+
+    #[test]
+    fn a_stall_is_reported_once_for_each_member() {
+        let said = ["flushes on b-1 have hung for 4 s".to_owned()];
+        assert!(!is_new("flushes on b-1 have hung for 12 s", &said));
+        assert!(is_new("flushes on b-2 have hung for 4 s", &said));
     }
 }

@@ -478,7 +478,7 @@ async fn say_notes(cluster: &LocalCluster, said: &mut Vec<String>) {
         lines.extend(waiting.map(|waiting| format!("{name} has no master: {waiting}")));
         lines.extend(members::notes(name, status));
     }
-    for line in lines.iter().filter(|line| !said.contains(line)) {
+    for line in lines.iter().filter(|line| events::is_new(line, said)) {
         say!("{line}");
     }
     *said = lines;

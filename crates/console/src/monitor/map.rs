@@ -84,6 +84,8 @@ struct Member {
     version: Option<String>,
     commit: Option<String>,
     problem: Option<String>,
+    /// Why it is stalled or slow.
+    impairment: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -97,6 +99,8 @@ struct Failover {
     /// Acknowledged messages may have been lost.
     unclean: bool,
     pause: Option<Pause>,
+    /// What was wrong with the previous master, if it was replaced while it ran.
+    cause: Option<String>,
 }
 
 impl ClusterMap {
@@ -215,6 +219,7 @@ impl Member {
             version: runtime.and_then(|it| it.rmq_version.clone()),
             commit: runtime.and_then(|it| it.rmq_commit.clone()),
             problem,
+            impairment: member.impairment.map(|it| it.describe(addr)),
         }
     }
 }
@@ -232,13 +237,16 @@ impl Failover {
         for election in elections {
             // The first election replaces nobody.
             if election.epoch > 1 {
+                let previous =
+                    master.map_or_else(|| "the master".to_owned(), |id| format!("#{id}"));
                 failovers.push(Self {
                     broker: group.broker.clone(),
                     at: election.at,
                     epoch: election.epoch,
                     from: master,
                     to: election.master_broker_id,
-                    planned: election.planned,
+                    planned: election.planned && election.cause.is_none(),
+                    cause: election.cause.map(|it| it.describe(&previous)),
                     unclean: election.unclean || election.incomplete,
                     pause: pauses.before(&group.broker, election.epoch),
                 });
@@ -246,5 +254,54 @@ impl Failover {
             master = election.master_broker_id.or(master);
         }
         failovers
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rmq_protocol::body::{MemberLog, PastElection, ReplicaIdentity, ReplicasInfo};
+    use rmq_types::health::{Impairment, ImpairmentKind};
+
+    use super::*;
+
+    #[test]
+    fn a_hung_member_is_named_on_the_map_and_in_the_history() {
+        let hang = Some(Impairment {
+            kind: ImpairmentKind::HungVolume,
+            millis: 12_000,
+        });
+        let election = |epoch: i32, cause| PastElection {
+            epoch,
+            master_broker_id: Some(epoch.into()),
+            cause,
+            ..PastElection::default()
+        };
+        let member = ReplicaIdentity {
+            broker_address: "a:1".to_owned(),
+            log: Some(MemberLog {
+                impairment: hang,
+                ..MemberLog::default()
+            }),
+            ..ReplicaIdentity::default()
+        };
+        let decided = Some(ReplicasInfo {
+            not_in_sync_replicas: vec![member],
+            elections: vec![election(1, None), election(2, hang)],
+            ..ReplicasInfo::default()
+        });
+        let group = GroupSight {
+            decided,
+            ..GroupSight::default()
+        };
+        let shown = BrokerGroup::new(&group, &GroupView::of(&group));
+        assert_eq!(
+            shown.members[0].impairment.as_deref(),
+            Some("flushes on a:1 have hung for 12 s")
+        );
+        let history = Failover::all_of(&group, &Pauses::default());
+        assert_eq!(
+            history[0].cause.as_deref(),
+            Some("flushes on #1 have hung for 12 s")
+        );
     }
 }

@@ -73,7 +73,7 @@ pub fn group_status(
     let waiting = waiting.map(|waiting| logs::waiting(waiting, &admin));
     let why = match &waiting {
         Some(waiting) => format!("it has no master: {waiting}"),
-        None => unwritable(group),
+        None => stall(&admin).unwrap_or_else(|| unwritable(group)),
     };
     let in_sync = group.replicas().into_iter().filter(|(_, in_sync)| *in_sync);
     let rebuilt_at =
@@ -163,16 +163,16 @@ pub(super) fn history(
         from: Some(name(from)),
         to: name(to),
         epoch: election.epoch.into(),
-        reason: if election.unclean {
-            "Unclean"
-        } else {
-            "Elected"
-        }
-        .to_owned(),
+        reason: match election.cause {
+            _ if election.unclean => "Unclean".to_owned(),
+            Some(cause) => cause.describe(&name(from)),
+            None => "Elected".to_owned(),
+        },
+        cause: election.cause.map(|cause| cause.kind.name().to_owned()),
         detected_at: Time(Timestamp::from_millisecond(election.at).unwrap_or_default()),
         writable_at: None,
         rto_millis: None,
-        planned: election.planned,
+        planned: election.planned && election.cause.is_none(),
     });
     records.collect()
 }
@@ -230,6 +230,8 @@ fn member_status(
         group.master_id(),
         admin,
     );
+    let impairment = known.and_then(|(member, _)| member.log?.impairment);
+    log.impairment = impairment.map(|it| logs::impairment(it, &pod));
     let master_end = group.master_runtime().and_then(|master| master.log_end);
     MemberStatus {
         pod,
@@ -252,6 +254,15 @@ fn member_status(
         safety: SafetyStatus::default(),
         log: (log != LogStatus::default()).then_some(log),
     }
+}
+
+/// Why the master makes no progress, if the controllers know.
+fn stall(admin: &Admin<'_>) -> Option<String> {
+    let id = admin.group.master_id()?;
+    let mut members = admin.group.replicas().into_iter();
+    let (master, _) = members.find(|(member, _)| member.broker_id == id)?;
+    let stall = master.log?.impairment.filter(|it| it.kind.is_stall())?;
+    Some(stall.describe(&admin.name(id)))
 }
 
 fn unwritable(group: &GroupSight) -> String {

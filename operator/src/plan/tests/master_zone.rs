@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::observe::{Answer, BrokerSeen};
+use rmq_types::health::ImpairmentKind::Starved;
 
 const SPEC: &str = "nameServer: {replicas: 1}, updateStrategy: {canary: {soak: 10m}}, \
                     brokers: {groups: 2, replicasPerGroup: 1, placement: {masterZone: z1}}";
@@ -112,6 +113,7 @@ fn no_master_returns_to_a_member_that_could_not_keep_it() {
     assert!(!returns(|it| member(it, 1).zone = None));
     assert!(!returns(|it| broker(it).disk_used_permille = 900));
     assert!(!returns(|it| broker(it).store_closed = true));
+    assert!(!returns(|it| impaired::impair(it, 1, Starved, 400)));
 }
 
 #[test]
@@ -130,4 +132,19 @@ fn masters_return_once_after_a_rollout_and_not_during_it() {
         .rposition(|it| matches!(it, Step::RestartPod { .. }));
     assert!(last_restart < steps.iter().position(is_return));
     assert_eq!(steps.into_iter().filter(is_return).count(), 2);
+}
+
+#[test]
+fn no_master_returns_within_a_day_to_a_member_that_was_too_slow() {
+    let (mut world, desired) = one_group();
+    settle(&mut world, &desired, 3_600_000);
+    impaired::leave_for_slowness(&mut world);
+    let returns = |hours: i64| {
+        let now = world.now.plus_millis(hours * 3_600_000);
+        plan(&world.observed, &desired, now)
+            .steps
+            .iter()
+            .any(is_return)
+    };
+    assert_eq!([1, 23, 24].map(returns), [false, false, true]);
 }

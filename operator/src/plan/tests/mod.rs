@@ -5,6 +5,7 @@ pub(crate) mod durability;
 mod ends;
 mod fence;
 mod held;
+pub(crate) mod impaired;
 mod learners;
 mod lives;
 mod master_zone;

@@ -107,6 +107,7 @@ impl Replication {
             epoch: self.epoch,
             master,
             planned: false,
+            cause: None,
         });
     }
 

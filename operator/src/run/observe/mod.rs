@@ -140,7 +140,12 @@ async fn seen(parts: Parts<'_>) -> Observed {
     for (index, group) in &mut groups {
         if ha_keys::controllers(&cluster.spec) > 0 {
             let status = parts.group(*index).and_then(|group| group.status);
-            replicas::add(group, &ruled, &status.unwrap_or_default());
+            let status = status.unwrap_or_default();
+            replicas::add(group, &ruled, &status);
+            let own = asked.iter().filter(|ask| ask.group == *index);
+            let addresses = own.filter_map(|ask| Some((ask.ordinal, ask.intended.as_deref()?)));
+            group.identify_silent(addresses);
+            group.steady_impairments(&status);
         }
         ask_classes(parts, &sight, *index, group).await;
     }
@@ -281,6 +286,7 @@ async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
         pods: pods(parts, sight, (BuildComponent::Broker, Some(index))).await,
         volumes,
         brokers: BTreeMap::new(),
+        silent_ids: BTreeMap::new(),
         backlog: None,
         sync: None,
         migration: None,

@@ -121,6 +121,7 @@ fn state(info: Option<&ReplicasInfo>) -> SyncStateSeen {
                 epoch: election.epoch.into(),
                 master: election.master_broker_id,
                 planned: election.planned,
+                cause: election.cause,
             })
             .collect(),
         waiting: info.waiting.clone(),

@@ -9,7 +9,10 @@ use crate::build::Kind;
 use crate::run::runtime::context::{Context, ReconcileError};
 use kube::ResourceExt as _;
 use rmq_operator_api::keys::{ANNOTATION_ALLOW_DATA_LOSS, ANNOTATION_PROMOTE};
-use rmq_operator_api::{BrokerGroupStatus, ConditionReason, MemberRole, Operation, OperationType};
+use rmq_operator_api::{
+    BrokerGroupStatus, ConditionReason, MemberRole, MemberStatus, Operation, OperationType,
+};
+use rmq_types::health::ImpairmentKind;
 
 /// The annotation of a pod by which it is asked.
 pub(super) const fn word(kind: OperationType) -> &'static str {
@@ -109,10 +112,16 @@ fn next(operation: &Operation, chosen: Option<(&str, i64)>, group: &BrokerGroupS
         return Next::Ask { pod, epoch };
     }
     let now = group.epoch;
+    let ended_hang = group.history.first().is_some_and(|last| {
+        last.epoch == now && last.cause.as_deref() == Some(ImpairmentKind::HungVolume.name())
+    });
     Next::Is(match master {
         Some(master) if master == pod => {
             Standing::Succeeded(format!("pod {pod} is master in epoch {now}"))
         }
+        Some(master) if ended_hang => Standing::Succeeded(format!(
+            "the controllers replaced the hung master by pod {master} in epoch {now}"
+        )),
         None => Standing::Running(format!("no master has been elected in epoch {now} yet")),
         Some(_) => Standing::Failed(
             ConditionReason::NameConflict,
@@ -130,11 +139,24 @@ fn is_bystander(group: &BrokerGroupStatus, pod: &str) -> bool {
     !party && group.waiting.is_none()
 }
 
-/// The replica in sync that is the least behind.
+/// Orders members by health: one that is impaired now comes after one that was replaced for an impairment.
+fn doubts(group: &BrokerGroupStatus, member: &MemberStatus) -> (bool, bool) {
+    let is_impaired = member
+        .log
+        .as_ref()
+        .is_some_and(|log| log.impairment.is_some());
+    let left = group
+        .history
+        .iter()
+        .find(|it| it.from.as_ref() == Some(&member.pod));
+    (is_impaired, left.is_some_and(|it| it.cause.is_some()))
+}
+
+/// The healthiest replica in sync, and among those the least behind.
 fn fittest(group: &BrokerGroupStatus) -> Option<String> {
     let members = group.members.iter();
     let fit = members.filter(|member| member.role == MemberRole::Replica && member.in_sync);
-    let best = fit.min_by_key(|member| (member.lag_bytes, member.ordinal));
+    let best = fit.min_by_key(|member| (doubts(group, member), member.lag_bytes, member.ordinal));
     best.map(|member| member.pod.clone())
 }
 
@@ -148,7 +170,7 @@ fn why(pod: &str, group: &BrokerGroupStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rmq_operator_api::{MasterStatus, MemberStatus, OperationSpec, SafetyStatus};
+    use rmq_operator_api::{MasterStatus, OperationSpec, SafetyStatus};
     use serde_json::json;
 
     fn operation(pod: Option<&str>) -> Operation {
@@ -275,5 +297,35 @@ mod tests {
         assert!(is_chosen(&next(&forced("c-1"), None, &first)));
         let asked = next(&forced("c-1"), Some(("c-1", 0)), &first);
         assert!(matches!(asked, Next::Ask { epoch: 0, .. }));
+    }
+
+    /// Pod `c-0` has replaced `c-1` in epoch 5.
+    fn after_move(cause: &str) -> BrokerGroupStatus {
+        let record = json!({
+            "group": "g", "from": "c-1", "to": "c-0", "epoch": 5, "reason": "", "cause": cause,
+            "detectedAt": "2026-01-01T00:00:00Z", "planned": false,
+        });
+        BrokerGroupStatus {
+            history: vec![serde_json::from_value(record).unwrap()],
+            ..group(5, 0)
+        }
+    }
+
+    #[test]
+    fn a_switchover_without_a_target_avoids_a_member_that_is_or_was_slow() {
+        let mut group = after_move("SlowVolume");
+        assert_eq!(fittest(&group).unwrap(), "c-2");
+        group.members[2].log = serde_json::from_value(json!({"impairment": {}})).unwrap();
+        assert_eq!(fittest(&group).unwrap(), "c-1");
+    }
+
+    #[test]
+    fn any_successor_of_a_hung_master_completes_the_switchover() {
+        let done = next(
+            &operation(None),
+            Some(("c-2", 4)),
+            &after_move("HungVolume"),
+        );
+        assert!(matches!(done, Next::Is(Standing::Succeeded(text)) if text.contains("pod c-0")));
     }
 }

@@ -80,7 +80,11 @@ fn masters(groups: &[BrokerGroupStatus]) -> BTreeMap<&str, usize> {
 /// Whether a member can take its master's place now, and keep it where masters prefer a zone.
 fn is_fit(member: &MemberStatus, zone: Option<&String>) -> bool {
     let stays = zone.is_none() || member.zone.as_ref() == zone;
-    stays && member.role == MemberRole::Replica && member.in_sync
+    let is_healthy = member
+        .log
+        .as_ref()
+        .is_none_or(|log| log.impairment.is_none());
+    stays && is_healthy && member.role == MemberRole::Replica && member.in_sync
 }
 
 /// Who has to come before anybody can say that masters are even; `candidates` members of a group may be its

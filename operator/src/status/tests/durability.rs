@@ -3,8 +3,10 @@
 use super::*;
 use crate::observe::BrokerSeen;
 use crate::plan::tests::durability::stay_out;
+use crate::plan::tests::impaired::{elect, first_group, impair, silence};
 use rmq_operator_api::Trust;
 use rmq_protocol::body::{LogTrust, WaitCause, Waiting};
+use rmq_types::health::ImpairmentKind::{HungVolume, SlowVolume};
 
 const THREE: &str = "brokers: {groups: 1, replicasPerGroup: 2}";
 
@@ -171,4 +173,61 @@ fn traffic_alone_changes_the_status_only_every_five_minutes() {
     assert_eq!(end(&later), Some(200));
     world.now = world.now.plus_millis(3_600_000);
     assert_eq!(one_group(&world, &desired, 0, Some(&later)), later);
+}
+
+#[test]
+fn a_hung_master_is_named_whether_or_not_it_responds() {
+    let culprit = "flushes on a-broker-0-0 have hung for 12 s";
+    for responds in [true, false] {
+        let (status, group, _) = after(|world| {
+            impair(world, 0, HungVolume, 12_000);
+            if !responds {
+                silence(world, 0);
+            }
+        });
+        assert!(says(&status, T::Degraded, "True", R::VolumeHung));
+        assert_eq!(condition(&status, T::Degraded).message, culprit);
+        assert!(
+            condition(&status, T::Ready)
+                .message
+                .ends_with("a-broker-0-0 have hung for 12 s")
+        );
+        let log = group.members[0].log.clone().unwrap();
+        assert_eq!(log.impairment.unwrap().message, culprit);
+        let notes = of_change(None, &status);
+        assert!(notes.iter().any(|it| it.reason == EventReason::VolumeHung));
+    }
+}
+
+#[test]
+fn slowness_leaves_a_cluster_ready_and_is_named_in_the_history_of_the_move() {
+    let (status, group, _) = after(|world| {
+        impair(world, 0, SlowVolume, 1000);
+        elect(world, 1, Some(SlowVolume));
+    });
+    assert!(says(&status, T::Ready, "True", R::AllComponentsReady));
+    assert!(says(&status, T::Degraded, "False", R::AllHealthy));
+    let record = status.last_failover.unwrap();
+    assert_eq!(record.reason, "flushes on a-broker-0-0 take 1000 ms");
+    assert_eq!(
+        (record.cause.as_deref(), group.failover_count),
+        (Some("SlowVolume"), 1)
+    );
+}
+
+#[test]
+fn a_time_that_grows_or_wavers_seldom_changes_the_status() {
+    let writes = |kind, millis: fn(u64) -> u64| {
+        let (mut world, desired, _) = running(THREE);
+        let mut status = one_group(&world, &desired, 0, None);
+        let changes = (0..100).filter(|pass| {
+            impair(&mut world, 0, kind, millis(*pass));
+            first_group(&mut world).steady_impairments(&status);
+            let next = one_group(&world, &desired, 0, Some(&status));
+            std::mem::replace(&mut status, next) != status
+        });
+        changes.count()
+    };
+    assert_eq!(writes(HungVolume, |pass| 3000 + pass * 1000), 6);
+    assert_eq!(writes(SlowVolume, |pass| 800 + pass % 2 * 400), 1);
 }

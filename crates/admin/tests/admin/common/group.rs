@@ -7,12 +7,15 @@ use rmq_net::{IoThreads, Listener, Request};
 use rmq_protocol::{
     body::{
         BrokerData, BrokerReplicasInfo, ClusterInfo, EpochEntry, EpochEntryCache, KvTable,
-        MemberLog, ReplicaIdentity, ReplicasInfo, TopicConfig, TopicConfigWrapper,
+        MemberLog, PastElection, ReplicaIdentity, ReplicasInfo, TopicConfig, TopicConfigWrapper,
     },
     header::FENCE_WRITES,
     remoting::{Command, request_code as req, response_code as resp},
 };
-use rmq_types::BrokerName;
+use rmq_types::{
+    BrokerName,
+    health::{Impairment, ImpairmentKind},
+};
 
 use super::{Answering, client, error, field, listen, nobody, ok};
 
@@ -39,6 +42,14 @@ pub(crate) struct World {
     pub earlier_topics: &'static [&'static str],
     /// The replica has the earlier topics in so many more responses.
     pub topic_lag: usize,
+    /// The id of a broker whose volume hangs, so that every request to it fails.
+    pub hung: Option<i64>,
+    /// Whether the controllers know of that. They do once a request has failed.
+    pub is_hang_known: bool,
+    /// Whether they then elect broker 2 by themselves.
+    pub fails_over: bool,
+    /// What the request for an election said about a loss, while a broker hung.
+    pub consent: String,
 }
 
 pub(crate) type Shared = Arc<Mutex<World>>;
@@ -59,6 +70,9 @@ impl Answering for Controller {
                 error(resp::CONTROLLER_ELECT_MASTER_FAILED, "nobody fits")
             }
             req::CONTROLLER_ELECT_MASTER => {
+                if world.hung.is_some() {
+                    field(request, "rmqAcknowledgeDataLoss").clone_into(&mut world.consent);
+                }
                 world.elections += 1;
                 world.master = field(request, "brokerId").parse().unwrap();
                 world.epoch += 1;
@@ -82,6 +96,14 @@ impl Answering for Member {
         let mut world = self.world.lock().unwrap();
         let is_java = world.java == Some(self.id);
         match request.header.code {
+            _ if world.hung == Some(self.id) => {
+                world.is_hang_known = true;
+                if world.fails_over {
+                    world.master = 2;
+                    world.epoch = 4;
+                }
+                error(resp::SYSTEM_BUSY, "hung")
+            }
             req::GET_BROKER_EPOCH_CACHE => {
                 let epoch = EpochEntry {
                     epoch: world.epoch,
@@ -159,16 +181,33 @@ impl World {
     }
 
     fn replicas(&self) -> BrokerReplicasInfo {
+        let hang = Impairment {
+            kind: ImpairmentKind::HungVolume,
+            millis: 3000,
+        };
         let member = |id: i64| ReplicaIdentity {
             alive: true,
             broker_address: self.address(id),
             broker_id: id,
             broker_name: GROUP.to_owned(),
             // Controllers report the log of a Java broker too.
-            log: Some(MemberLog::default()),
+            log: Some(MemberLog {
+                impairment: (self.is_hang_known && self.hung == Some(id)).then_some(hang),
+                ..MemberLog::default()
+            }),
             ..ReplicaIdentity::default()
         };
+        let election = |epoch, master, cause| PastElection {
+            epoch,
+            master_broker_id: Some(master),
+            cause,
+            ..PastElection::default()
+        };
         let info = ReplicasInfo {
+            elections: vec![
+                election(3, 1, None),
+                election(self.epoch, self.master, self.fails_over.then_some(hang)),
+            ],
             in_sync_replicas: vec![member(1), member(2)],
             master_address: Some(self.address(self.master)),
             master_broker_id: Some(self.master),

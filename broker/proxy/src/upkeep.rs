@@ -23,12 +23,18 @@ const AT_A_TIME: usize = 256;
 /// Runs until the proxy is stopping.
 pub(crate) async fn run(proxy: Arc<Proxy>) {
     let mut stopping = proxy.stopping.subscribe();
+    let mut masters = proxy.cluster.watch_masters();
     loop {
         tokio::select! {
             biased;
             _ = stopping.wait_for(|stop| *stop) => return,
-            () = tokio::time::sleep(BEAT) => beat(&proxy),
+            () = tokio::time::sleep(BEAT) => {}
         }
+        // Checked once a beat, so that NameServers that disagree cause no flood of heartbeats.
+        if masters.borrow_and_update().has_changed() {
+            proxy.sessions.make_all_due();
+        }
+        beat(&proxy);
     }
 }
 
@@ -105,7 +111,7 @@ async fn renew(proxy: &Proxy, due: Due) {
     let kept = &due.kept;
     let time = match due.step {
         Step::Renew(time) => time,
-        Step::GiveUp => match proxy.cluster.group(&due.owner.group).await {
+        Step::GiveUp => match proxy.cluster.group(&due.owner.group, &[]).await {
             Ok(terms) => terms.delay(kept.consumed),
             Err(_) => Duration::from_secs(1),
         },

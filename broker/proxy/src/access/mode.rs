@@ -66,8 +66,14 @@ impl Survey {
         previous: Option<Self>,
     ) -> Result<Self, Refusal> {
         let masters = cluster.masters().await?;
-        let asked = masters.iter().map(|addr| mode_of(cluster, addr));
-        let responses = futures::future::join_all(asked).await;
+        let mut round = cluster
+            .asker
+            .at_once(masters.iter(), |addr| mode_of(cluster, addr));
+        let mut responses = Vec::new();
+        // The slowest may be the strictest, and clients use the previous survey meanwhile.
+        while let Some((_, response)) = round.next().await {
+            responses.push(response);
+        }
         let modes: Vec<Mode> = responses.iter().flatten().copied().collect();
         let mut least = own;
         if let Some(failure) = responses.into_iter().find_map(Result::err) {

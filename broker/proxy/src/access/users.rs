@@ -8,15 +8,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use rmq_auth::{Acl, Denial, LOGIN_REVISION, USER_REVISION};
+use rmq_net::CallError;
 use rmq_protocol::body::Grants;
 use rmq_protocol::header::{AUTHENTICATE, Authenticate};
 use rmq_protocol::remoting::{Command, response_code};
 use tokio::sync::OnceCell;
-use tokio::time::timeout_at;
 
 use super::caller::Proof;
 use crate::backend::{Cluster, REQUEST_TIMEOUT, request};
@@ -25,10 +23,6 @@ use crate::rules::refusal::Refusal;
 const FRESH: Duration = Duration::from_secs(2);
 /// Of signatures, and of users.
 const ENTRIES_MAX: usize = 10_000;
-/// How long the other masters may take once one has accepted a signature.
-const GRACE: Duration = Duration::from_millis(500);
-/// A master that has taken longer is not waited for during this time, so that it does not delay every call.
-const LATE_FOR: Duration = Duration::from_secs(10);
 
 /// A user whose signature a broker has verified.
 #[derive(Debug)]
@@ -79,8 +73,6 @@ pub(super) struct Users {
     recent: Mutex<Recent>,
     /// By name, so that policies are transferred and compiled only when they change.
     known: Mutex<HashMap<String, Arc<User>>>,
-    /// When each broker last missed [`GRACE`].
-    late: Mutex<HashMap<String, Instant>>,
 }
 
 impl Users {
@@ -93,7 +85,6 @@ impl Users {
                 verdicts: HashMap::new(),
             }),
             known: Mutex::default(),
-            late: Mutex::default(),
         }
     }
 
@@ -134,36 +125,25 @@ impl Users {
 
     /// The verdict of the broker with the newest version of the user.
     async fn ask_all(&self, brokers: &[String], name: &str, proof: &Proof) -> Verdict {
-        let mut pending = FuturesUnordered::new();
-        for addr in brokers {
-            pending.push(async move { (addr, self.ask(addr, name, proof).await) });
-        }
-        let mut awaited: Vec<&String> = {
-            let mut late = self.late.lock();
-            late.retain(|_, since| since.elapsed() < LATE_FOR);
-            brokers
-                .iter()
-                .filter(|addr| !late.contains_key(*addr))
-                .collect()
-        };
+        let mut round = self
+            .cluster
+            .asker
+            .at_once(brokers, |addr| self.ask(addr, name, proof));
         let mut opinions: Vec<Opinion> = Vec::new();
-        let mut deadline = None;
-        while deadline.is_none() || !awaited.is_empty() {
-            let next = match deadline {
-                Some(at) => timeout_at(at, pending.next()).await.ok().flatten(),
-                None => pending.next().await,
-            };
-            let Some((addr, opinion)) = next else { break };
-            awaited.retain(|other| *other != addr);
+        while let Some((_, outcome)) = round.next().await {
+            let opinion = outcome.unwrap_or_else(|error| Opinion {
+                verdict: Err(Failure::Unavailable(Refusal::of_call(&error))),
+                login_revision: 0,
+                revision: 0,
+            });
             match opinion.verdict {
-                Ok(_) => deadline = deadline.or_else(|| Some((Instant::now() + GRACE).into())),
+                Ok(_) => round.have_enough(),
                 Err(Failure::Unavailable(_)) => self.cluster.doubt_masters(),
                 Err(Failure::Denied(_)) => {}
             }
             opinions.push(opinion);
         }
-        for addr in awaited {
-            self.late.lock().insert(addr.clone(), Instant::now());
+        if !round.is_complete() {
             self.cluster.doubt_masters();
         }
         let login = opinions.iter().max_by_key(|it| it.weight());
@@ -183,7 +163,7 @@ impl Users {
         }
     }
 
-    async fn ask(&self, addr: &str, name: &str, proof: &Proof) -> Opinion {
+    async fn ask(&self, addr: &str, name: &str, proof: &Proof) -> Result<Opinion, CallError> {
         let known = self.known.lock().get(name).cloned();
         let header = Authenticate {
             authorization: proof.authorization.as_str().into(),
@@ -191,16 +171,16 @@ impl Users {
             known_version: known.as_ref().map(|user| user.version.as_str().into()),
         };
         let command = request(AUTHENTICATE, &header);
-        let response = self.cluster.exchange(addr, command, REQUEST_TIMEOUT).await;
-        let number = |field| response.as_ref().ok()?.ext.get(field)?.parse().ok();
-        Opinion {
+        let response = self
+            .cluster
+            .exchange(addr, command, REQUEST_TIMEOUT)
+            .await?;
+        let number = |field| response.ext.get(field)?.parse().ok();
+        Ok(Opinion {
             login_revision: number(LOGIN_REVISION).unwrap_or(0),
             revision: number(USER_REVISION).unwrap_or(0),
-            verdict: match &response {
-                Ok(response) => self.verdict_of(response, name, known.as_deref()),
-                Err(error) => Err(Failure::Unavailable(Refusal::of_call(error))),
-            },
-        }
+            verdict: self.verdict_of(&response, name, known.as_deref()),
+        })
     }
 
     fn verdict_of(&self, response: &Command, name: &str, known: Option<&User>) -> Verdict {

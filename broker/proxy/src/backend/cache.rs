@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use crate::proto::v2::Code;
 use crate::rules::refusal::Refusal;
@@ -153,29 +153,64 @@ impl<V: Clone + Send + 'static> Cache<V> {
         F: Future<Output = Result<V, Refusal>> + Send + 'static,
     {
         let Some(old) = slot.old(now, self.stale) else {
-            let _turn = slot.asking.lock().await;
+            let turn = Arc::clone(&slot.asking).lock_owned().await;
             if let Some(value) = slot.fresh(now, self) {
                 return value;
             }
-            let value = ask().await;
-            slot.learn(now, &value);
-            return value;
+            // A full cache would not keep the response, and must not collect tasks.
+            if Arc::strong_count(&slot) == 1 {
+                return ask().await;
+            }
+            let answer = self.start(slot, turn, now, ask()).await;
+            return answer.unwrap_or_else(|_| Err(Refusal::internal("the proxy is stopping")));
         };
         let Ok(turn) = Arc::clone(&slot.asking).try_lock_owned() else {
             return Ok(old);
         };
+        let answer = self.start(slot, turn, now, ask());
+        match tokio::time::timeout(self.patience, answer).await {
+            Ok(Ok(value)) if is_answer(&value) => value,
+            _ => Ok(old),
+        }
+    }
+
+    /// The question outlives its caller, so that a client that gave up finds the value when it tries again.
+    fn start(
+        &self,
+        slot: Arc<Slot<V>>,
+        turn: OwnedMutexGuard<()>,
+        now: Instant,
+        question: impl Future<Output = Result<V, Refusal>> + Send + 'static,
+    ) -> oneshot::Receiver<Result<V, Refusal>> {
         let (sender, answer) = oneshot::channel();
-        let question = ask();
         self.questions.spawn(async move {
             let value = question.await;
             slot.learn(now, &value);
             drop(turn);
-            // Who asked may have gone on with the old value.
             let _ = sender.send(value);
         });
-        match tokio::time::timeout(self.patience, answer).await {
-            Ok(Ok(value)) if is_answer(&value) => value,
-            _ => Ok(old),
+        answer
+    }
+
+    /// The latest value of a key, whatever its age.
+    pub(super) fn latest(&self, key: &str) -> Option<V> {
+        self.slots
+            .lock()
+            .get(key)?
+            .held
+            .lock()
+            .as_ref()?
+            .value
+            .clone()
+            .ok()
+    }
+
+    /// As [`Self::doubt`], for all such values.
+    pub(super) fn doubt_where(&self, is_doubtful: impl Fn(&V) -> bool) {
+        for slot in self.slots.lock().values() {
+            if let Some(held) = slot.held.lock().as_mut() {
+                held.doubted |= held.value.as_ref().is_ok_and(&is_doubtful);
+            }
         }
     }
 
@@ -212,6 +247,17 @@ mod tests {
             patience,
             ..Cache::new(max, FRESH, STALE)
         }
+    }
+
+    #[tokio::test]
+    async fn a_first_lookup_goes_on_after_its_caller_has_given_up() {
+        let now = Instant::now();
+        let cache = cache(4, STALE);
+        let (sender, late) = oneshot::channel();
+        let abandoned = cache.get("a", now, || async { late.await.unwrap() });
+        assert!(futures::FutureExt::now_or_never(abandoned).is_none());
+        sender.send(Ok(1)).unwrap();
+        assert_eq!(cache.get("a", now, || async { Ok(9) }).await, Ok(1));
     }
 
     #[tokio::test]

@@ -1,16 +1,19 @@
 //! A cluster as its NameServers tell it: routes, kinds of topics, terms of groups, calls to masters.
 //!
-//! **Invariant:** NameServers are asked in turn until one knows; a route is asked anew when a
+//! **Invariant:** no lookup waits for a silent server if another one knows; a route is read again when a
 //! broker of it does not answer or does not serve, and while a group of it has no master.
 //! Nothing here knows gRPC but the codes of refusals.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rmq_net::{CallError, SendError};
+use parking_lot::Mutex;
+use rmq_net::{Asker, CallError, SendError};
 use rmq_protocol::body::{ClusterInfo, SubscriptionGroupConfig, TopicConfig, TopicRouteData};
 use rmq_protocol::header::{DecodeHeader, EncodeHeader, GetRoute, GroupHeader, TopicHeader};
 use rmq_protocol::remoting::{Command, request_code, response_code};
+use tokio::sync::watch;
 
 use super::cache::Cache;
 use super::{Peer, Upstream};
@@ -22,8 +25,10 @@ use crate::rules::settings::GroupTerms;
 
 /// A request to a broker or NameServer that does not wait for messages.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// For further NameServers once one has refused: one that hangs is not to hold that answer up.
-const SECOND_OPINION: Duration = Duration::from_millis(500);
+/// How long a server that did not respond is avoided.
+pub(crate) const SILENT_FOR: Duration = Duration::from_secs(10);
+/// How long after a master's failure an election is expected.
+const ELECTION_WITHIN: Duration = Duration::from_secs(30);
 /// Names kept of each kind.
 const NAMES_MAX: usize = 20_000;
 const FRESH: Duration = Duration::from_secs(20);
@@ -43,7 +48,13 @@ pub(crate) struct Cluster {
     kinds: Cache<TopicKind>,
     groups: Cache<Arc<GroupTerms>>,
     masters: Cache<Masters>,
+    pub(crate) asker: Asker,
+    latest_masters: watch::Sender<MasterTable>,
+    master_failed_at: Mutex<Option<Instant>>,
 }
+
+/// The address of each broker group's master.
+pub(crate) type MasterTable = BTreeMap<String, String>;
 
 /// The masters of all broker groups.
 #[derive(Clone, Debug)]
@@ -53,6 +64,13 @@ struct Masters {
     members: Arc<Vec<String>>,
     /// Of some group only replicas are there.
     lacking: bool,
+}
+
+/// How long to wait for the other masters once one has reported that a group does not exist.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wait {
+    Briefly,
+    ForAll,
 }
 
 impl Cluster {
@@ -66,6 +84,9 @@ impl Cluster {
             kinds: Cache::new(NAMES_MAX, FRESH, STALE),
             groups: Cache::new(NAMES_MAX, FRESH, STALE),
             masters: Cache::<Masters>::new(1, FRESH, STALE).with_passing(|all| all.lacking),
+            asker: Asker::new(SILENT_FOR),
+            latest_masters: watch::Sender::default(),
+            master_failed_at: Mutex::default(),
         }
     }
 
@@ -117,16 +138,14 @@ impl Cluster {
     async fn ask_name_servers(&self, cmd: &Command) -> Result<Command, Refusal> {
         let mut last = Refusal::internal("no NameServer is known");
         let mut refused = None;
-        for addr in &self.name_servers {
-            let within = if refused.is_some() {
-                SECOND_OPINION
-            } else {
-                REQUEST_TIMEOUT
-            };
-            match self.exchange(addr, cmd.clone(), within).await {
+        let ask = |addr| self.exchange(addr, cmd.clone(), REQUEST_TIMEOUT);
+        let mut round = self.asker.in_turn(&self.name_servers, ask);
+        while let Some((_, outcome)) = round.next().await {
+            match outcome {
                 Ok(answer) if answer.code == response_code::SUCCESS => return Ok(answer),
                 // One that has just started does not know every broker yet.
                 Ok(answer) if answer.code == response_code::TOPIC_NOT_EXIST => {
+                    round.have_enough();
                     refused = Some(Refusal::of_answer(answer.code, answer.remark.as_deref()));
                 }
                 Ok(answer) => last = Refusal::of_answer(answer.code, answer.remark.as_deref()),
@@ -195,7 +214,14 @@ impl Cluster {
             let text = format!("topic {topic} has no queues");
             return Err(Refusal::new(Code::TopicNotFound, text));
         }
-        Ok(Arc::new(Route::new(data)))
+        let mut route = Route::new(data);
+        if let Some(previous) = self.routes.latest(&topic) {
+            route.continue_from(&previous);
+        }
+        if differs(&route, &self.latest_masters.borrow()) {
+            self.masters.doubt("");
+        }
+        Ok(Arc::new(route))
     }
 
     /// Hears what a master of the topic's route said: if nothing, or that it does not serve, another
@@ -217,13 +243,19 @@ impl Cluster {
             Err(_) => true,
         };
         if may_be_old {
-            self.routes.doubt(topic);
-            self.doubt_masters();
+            self.doubt_route(topic);
         }
+    }
+
+    /// A master of the topic has failed or is late: its route is read again next time.
+    pub(crate) fn doubt_route(&self, topic: &str) {
+        self.routes.doubt(topic);
+        self.doubt_masters();
     }
 
     /// One of the masters has failed, and another may be in its place: they are asked anew next time.
     pub(crate) fn doubt_masters(&self) {
+        *self.master_failed_at.lock() = Some(Instant::now());
         self.masters.doubt("");
     }
 
@@ -246,9 +278,13 @@ impl Cluster {
             topic: topic.into(),
         };
         let mut last = Refusal::internal("no broker group of the topic has a master; try again");
-        for (_, addr) in route.masters() {
-            let cmd = request(request_code::GET_TOPIC_CONFIG, &header);
-            match self.ask(addr, cmd).await {
+        let cmd = request(request_code::GET_TOPIC_CONFIG, &header);
+        let masters: Vec<_> = route.masters().map(|(_, addr)| addr).collect();
+        let mut round = self
+            .asker
+            .in_turn(masters, |addr| self.ask(addr, cmd.clone()));
+        while let Some((_, outcome)) = round.next().await {
+            match outcome {
                 Ok(answer) => {
                     let config = TopicConfig::from_json(&answer.body).map_err(broken)?;
                     let kind = config.attributes.get(ATTRIBUTE);
@@ -262,9 +298,22 @@ impl Cluster {
 
     /// What a group's configuration means to its consumers; Java's defaults while there is none,
     /// since brokers make a group when it first consumes.
-    pub(crate) async fn group(self: &Arc<Self>, group: &str) -> Result<Arc<GroupTerms>, Refusal> {
+    /// While some master is silent, the masters of the consumer's `topics` decide, if any are given.
+    pub(crate) async fn group(
+        self: &Arc<Self>,
+        group: &str,
+        topics: &[String],
+    ) -> Result<Arc<GroupTerms>, Refusal> {
         let ask = || Arc::clone(self).ask_group(group.to_owned());
-        match self.groups.get(group, Instant::now(), ask).await {
+        let mut found = self.groups.get(group, Instant::now(), ask).await;
+        if !topics.is_empty()
+            && found
+                .as_ref()
+                .is_err_and(|it| it.code != Code::ConsumerGroupNotFound)
+        {
+            found = Box::pin(self.ask_group_of_topics(group, topics)).await;
+        }
+        match found {
             Err(refusal) if refusal.code == Code::ConsumerGroupNotFound => {
                 let config = SubscriptionGroupConfig::named(group);
                 Ok(Arc::new(GroupTerms::new(&config)))
@@ -277,14 +326,15 @@ impl Cluster {
     pub(crate) async fn group_that<T>(
         self: &Arc<Self>,
         group: &str,
+        topics: &[String],
         check: impl Fn(&GroupTerms) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        let terms = self.group(group).await?;
+        let terms = self.group(group, topics).await?;
         if let Ok(passed) = check(&terms) {
             return Ok(passed);
         }
         self.groups.doubt(group);
-        let terms = self.group(group).await?;
+        let terms = self.group(group, topics).await?;
         check(&terms)
     }
 
@@ -297,33 +347,94 @@ impl Cluster {
         }
     }
 
+    async fn ask_group(self: Arc<Self>, group: String) -> Result<Arc<GroupTerms>, Refusal> {
+        let masters = self.masters().await?;
+        self.ask_group_at(&group, &masters, Wait::Briefly).await
+    }
+
+    async fn ask_group_of_topics(
+        self: &Arc<Self>,
+        group: &str,
+        topics: &[String],
+    ) -> Result<Arc<GroupTerms>, Refusal> {
+        let mut masters = BTreeSet::new();
+        for topic in topics {
+            let route = self.route(topic).await?;
+            if route.lacks_master() {
+                return Err(Refusal::no_master());
+            }
+            masters.extend(route.masters().map(|(_, addr)| addr.to_owned()));
+        }
+        let masters: Vec<_> = masters.into_iter().collect();
+        self.ask_group_at(group, &masters, Wait::ForAll).await
+    }
+
     /// A group does not exist only if every master that is asked says so: with the defaults an ordered
     /// group would lose its order.
-    async fn ask_group(self: Arc<Self>, group: String) -> Result<Arc<GroupTerms>, Refusal> {
+    async fn ask_group_at(
+        &self,
+        group: &str,
+        masters: &[String],
+        wait: Wait,
+    ) -> Result<Arc<GroupTerms>, Refusal> {
         let header = GroupHeader {
-            group: group.as_str().into(),
+            group: group.into(),
         };
-        let text = format!("group {group} does not exist");
-        let mut outcome = Refusal::new(Code::ConsumerGroupNotFound, text);
-        let masters = self.masters().await?;
-        for addr in masters.iter().take(GROUP_ASKS_MAX) {
-            let cmd = request(request_code::GET_SUBSCRIPTIONGROUP_CONFIG, &header);
-            match self.ask(addr, cmd).await {
+        let cmd = request(request_code::GET_SUBSCRIPTIONGROUP_CONFIG, &header);
+        let ask = |addr| self.exchange(addr, cmd.clone(), REQUEST_TIMEOUT);
+        let mut round = self.asker.in_turn(masters.iter().take(GROUP_ASKS_MAX), ask);
+        let mut failure = None;
+        while let Some((_, outcome)) = round.next().await {
+            match succeeded(outcome) {
                 Ok(answer) => {
                     let config =
                         SubscriptionGroupConfig::from_json(&answer.body).map_err(broken)?;
                     return Ok(Arc::new(GroupTerms::new(&config)));
                 }
-                Err(refusal) if refusal.code == Code::ConsumerGroupNotFound => {}
-                Err(Refusal { message, .. }) => {
-                    self.doubt_masters();
-                    outcome = Refusal::internal(format!(
-                        "cannot read the settings of group {group}: {message}"
-                    ));
+                Err(refusal) if refusal.code == Code::ConsumerGroupNotFound => {
+                    if wait == Wait::Briefly {
+                        round.have_enough();
+                    }
                 }
+                Err(refusal) => failure = Some(refusal.message),
             }
         }
-        Err(outcome)
+        if failure.is_none() && round.is_complete() {
+            let text = format!("group {group} does not exist");
+            return Err(Refusal::new(Code::ConsumerGroupNotFound, text));
+        }
+        self.doubt_masters();
+        let cause = failure
+            .as_deref()
+            .unwrap_or("a broker did not respond in time");
+        Err(Refusal::internal(format!(
+            "cannot read the settings of group {group}: {cause}"
+        )))
+    }
+
+    /// Reports each change of the masters.
+    pub(crate) fn watch_masters(&self) -> watch::Receiver<MasterTable> {
+        self.latest_masters.subscribe()
+    }
+
+    /// The masters of a route, and their successors if the route is behind.
+    pub(crate) fn masters_of(&self, route: &Route) -> BTreeSet<String> {
+        let latest = self.latest_masters.borrow();
+        let successors = latest.iter().filter(|(name, _)| route.has(name));
+        let known = route.masters().map(|(_, addr)| addr.to_owned());
+        known
+            .chain(successors.map(|(_, addr)| addr.clone()))
+            .collect()
+    }
+
+    fn note_masters(&self, masters: MasterTable) {
+        if *self.latest_masters.borrow() == masters {
+            return;
+        }
+        self.routes.doubt_where(|route| differs(route, &masters));
+        // The first table is no change.
+        self.latest_masters
+            .send_if_modified(|latest| !std::mem::replace(latest, masters).is_empty());
     }
 
     /// Addresses of all masters.
@@ -346,15 +457,18 @@ impl Cluster {
         let members = info.broker_addr_table.values();
         let members = members.flat_map(|broker| broker.broker_addrs.values().cloned());
         let members = Arc::new(members.collect());
-        let masters = info.broker_addr_table.into_values();
-        let masters: Vec<_> = masters
-            .filter_map(|mut broker| broker.broker_addrs.remove(&0))
+        let table: MasterTable = info
+            .broker_addr_table
+            .into_iter()
+            .filter_map(|(name, mut broker)| Some((name, broker.broker_addrs.remove(&0)?)))
             .collect();
+        let masters: Vec<_> = table.values().cloned().collect();
         if masters.is_empty() {
             return Err(Refusal::internal(
                 "no master broker is registered with the NameServers",
             ));
         }
+        self.note_masters(table);
         Ok(Masters {
             lacking: masters.len() < groups,
             addrs: Arc::new(masters),
@@ -362,8 +476,12 @@ impl Cluster {
         })
     }
 
-    /// Whether the NameServers answer and know a master.
+    /// Whether the NameServers respond and know a master. While an election is expected, each call asks them.
     pub(crate) async fn is_reachable(self: &Arc<Self>) -> Result<(), String> {
+        let failed_at = *self.master_failed_at.lock();
+        if failed_at.is_some_and(|at| at.elapsed() < ELECTION_WITHIN) {
+            self.masters.doubt("");
+        }
         let found = self.masters().await;
         found.map(drop).map_err(|refusal| refusal.message)
     }
@@ -396,6 +514,13 @@ impl Cluster {
         let text = format!("broker {broker} is not registered with the NameServers");
         Err(failure.unwrap_or_else(|| Refusal::new(Code::BadRequest, text)))
     }
+}
+
+/// Whether the route has a master that the table does not.
+fn differs(route: &Route, masters: &MasterTable) -> bool {
+    route
+        .masters()
+        .any(|(name, addr)| masters.get(name).is_none_or(|known| known != addr))
 }
 
 fn succeeded(answer: Result<Command, CallError>) -> Result<Command, Refusal> {

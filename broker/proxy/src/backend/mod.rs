@@ -16,11 +16,14 @@ use std::time::Duration;
 use rmq_net::{CallError, Client, ClientOptions, ClientSecurity};
 use rmq_protocol::remoting::Command;
 
-pub(crate) use cluster::{Cluster, REQUEST_TIMEOUT, fields, request};
+pub(crate) use cluster::{Cluster, REQUEST_TIMEOUT, SILENT_FOR, fields, request};
 
 /// A connection whose peer's host acknowledges nothing for this long is closed. That ends the long polls that
 /// were waiting on a lost node, about when its group has elected another master.
 pub(crate) const UNACKED_MAX: Duration = Duration::from_secs(4);
+
+/// See [`watched`].
+const LATE_AFTER: Duration = Duration::from_millis(500);
 
 /// An answer that is to come.
 pub type Answer<'a> = Pin<Box<dyn Future<Output = Result<Command, CallError>> + Send + 'a>>;
@@ -69,6 +72,19 @@ impl Upstream for Client {
     fn relay(&self, peer: Arc<dyn Peer>) -> Arc<dyn Upstream> {
         open_line(peer, self.security().clone().without_credentials())
     }
+}
+
+/// Awaits a request that brokers complete at once, and calls `late` if this one does not. Its timeout would come too
+/// late: the client gives up first, and the request is dropped with the client's call.
+pub(crate) async fn watched<T>(
+    mut request: impl Future<Output = T> + Unpin,
+    late: impl FnOnce(),
+) -> T {
+    if let Ok(outcome) = tokio::time::timeout(LATE_AFTER, &mut request).await {
+        return outcome;
+    }
+    late();
+    request.await
 }
 
 fn open_line(peer: Arc<dyn Peer>, security: ClientSecurity) -> Arc<dyn Upstream> {

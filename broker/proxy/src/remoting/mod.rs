@@ -5,6 +5,7 @@
 //! A client may have [`QUEUE`] requests that were not begun; one more is answered as busy. So is one
 //! for whose bytes there is no room among those of all clients that are not answered yet.
 
+mod registration;
 mod tunnel;
 
 use std::collections::HashMap;
@@ -17,9 +18,10 @@ use rmq_net::{
     BindError, CLIENT_TIMEOUT, Connection, ConnectionId, IoThreads, ListenOptions, Listener,
     Outbox, Request, Service,
 };
-use rmq_protocol::remoting::{Command, response_code};
+use rmq_protocol::remoting::{Command, ExtFields, response_code};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
+use self::registration::{HEARTBEATS_BYTES_MAX, Registration};
 use crate::config::RemotingPort;
 use crate::rpc::Proxy;
 use crate::server::StartError;
@@ -32,6 +34,14 @@ const FIELD_BYTES: usize = 64;
 
 /// A request, and the room that it takes until it is answered.
 type Admitted = (Command, OwnedSemaphorePermit);
+
+/// What a request takes in memory.
+fn bytes_of(ext: &ExtFields<'_>, remark: Option<&str>, body: &[u8]) -> usize {
+    let fields = ext
+        .iter()
+        .map(|(name, value)| FIELD_BYTES + name.len() + value.len());
+    REQUEST_BYTES + fields.sum::<usize>() + remark.map_or(0, str::len) + body.len()
+}
 
 /// An open port.
 #[derive(Debug)]
@@ -56,6 +66,7 @@ impl Port {
             proxy: Arc::clone(proxy),
             tunnels: Mutex::default(),
             room: Arc::new(Semaphore::new(proxy.options.limits.remoting_bytes_max)),
+            heartbeat_room: Arc::new(Semaphore::new(HEARTBEATS_BYTES_MAX)),
             tasks: Tasks::default(),
         });
         let options = ListenOptions {
@@ -98,6 +109,8 @@ struct Front {
     tunnels: Mutex<HashMap<ConnectionId, mpsc::Sender<Admitted>>>,
     /// One permit for each byte.
     room: Arc<Semaphore>,
+    /// The same for the heartbeats that are kept.
+    heartbeat_room: Arc<Semaphore>,
     tasks: Tasks,
 }
 
@@ -105,10 +118,7 @@ impl Front {
     /// Copies a request, if there is room for it.
     fn admit(&self, request: &Request<'_>) -> Option<Admitted> {
         let header = &request.header;
-        let fields = header.ext.iter();
-        let fields = fields.map(|(name, value)| FIELD_BYTES + name.len() + value.len());
-        let remark = header.remark.as_deref().map_or(0, str::len);
-        let bytes = REQUEST_BYTES + fields.sum::<usize>() + remark + request.body.len();
+        let bytes = bytes_of(&header.ext, header.remark.as_deref(), request.body);
         // One that is larger than all the room passes alone, or it never would.
         let bytes = bytes.min(self.proxy.options.limits.remoting_bytes_max);
         let room = Arc::clone(&self.room).try_acquire_many_owned(bytes.try_into().ok()?);
@@ -122,7 +132,13 @@ impl Service for Front {
     fn opened(&self, conn: &Arc<Connection>) {
         let (sender, requests) = mpsc::channel(QUEUE);
         self.tunnels.lock().insert(conn.id(), sender);
-        let tunnel = tunnel::run(Arc::clone(&self.proxy), Arc::clone(conn), requests);
+        let registration = Registration::new(Arc::clone(&self.heartbeat_room));
+        let tunnel = tunnel::run(
+            Arc::clone(&self.proxy),
+            Arc::clone(conn),
+            registration,
+            requests,
+        );
         self.tasks.spawn(tunnel);
     }
 

@@ -19,8 +19,8 @@ use rmq_types::java_hash;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::coop::unconstrained;
 
-use super::Admitted;
-use crate::backend::{Peer, Reply, Upstream};
+use super::{Admitted, Registration};
+use crate::backend::{Peer, Reply, Upstream, watched};
 use crate::proto::v2::Code;
 use crate::rpc::Proxy;
 use crate::rules::forwarding;
@@ -37,7 +37,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 pub(super) async fn run(
     proxy: Arc<Proxy>,
     conn: Arc<Connection>,
-    mut requests: mpsc::Receiver<Admitted>,
+    registration: Registration,
+    requests: mpsc::Receiver<Admitted>,
 ) {
     let line = proxy.cluster.relay(Arc::new(Client(Arc::clone(&conn))));
     let local = conn.local_addr();
@@ -47,8 +48,16 @@ pub(super) async fn run(
         proxy,
         line,
         own,
+        registration,
         lanes: Default::default(),
     });
+    tokio::select! {
+        () = serve(&tunnel, &conn, requests) => {}
+        () = tunnel.follow_masters() => {}
+    }
+}
+
+async fn serve(tunnel: &Arc<Tunnel>, conn: &Connection, mut requests: mpsc::Receiver<Admitted>) {
     let mut open = FuturesUnordered::new();
     loop {
         tokio::select! {
@@ -60,19 +69,19 @@ pub(super) async fn run(
                     continue;
                 }
                 if let Err(refusal) = tunnel.proxy.access.relay(command, conn.peer_addr()).await {
-                    give(&conn, (!command.is_oneway()).then(|| refused(command.opaque, refusal)));
+                    give(conn, (!command.is_oneway()).then(|| refused(command.opaque, refusal)));
                     continue;
                 }
                 // Told by the runtime to give way before a lock, it would lose its place there.
-                let mut exchange = Box::pin(unconstrained(Arc::clone(&tunnel).exchange(request)));
+                let mut exchange = Box::pin(unconstrained(Arc::clone(tunnel).exchange(request)));
                 // Begun at once: a client's messages reach their queue in its order.
                 let begun = poll_fn(|cx| Poll::Ready(exchange.as_mut().poll(cx))).await;
                 match begun {
-                    Poll::Ready(answer) => give(&conn, answer),
+                    Poll::Ready(answer) => give(conn, answer),
                     Poll::Pending => open.push(exchange),
                 }
             }
-            Some(answer) = open.next() => give(&conn, answer),
+            Some(answer) = open.next() => give(conn, answer),
         }
     }
 }
@@ -107,6 +116,7 @@ struct Tunnel {
     line: Arc<dyn Upstream>,
     /// Where the client reached us: there it finds every broker too.
     own: String,
+    registration: Registration,
     /// Held while a master is looked up: the request that asks a route anew is not to be overtaken.
     lanes: [Mutex<()>; LANES],
 }
@@ -132,8 +142,8 @@ impl Tunnel {
             Via::Named | Via::NamedIn(..) | Via::Waiting(_) | Via::Queues => {
                 forwarding::target(&request)
             }
-            Via::Everywhere => return self.everywhere(request).await,
-            Via::Anywhere => return self.anywhere(request).await,
+            Via::Everywhere => return Box::pin(self.everywhere(request)).await,
+            Via::Anywhere => return Box::pin(self.anywhere(request)).await,
             Via::Nowhere => {
                 let text = format!(" request type {} not supported", request.code);
                 return Err(Refusal::new(Code::NotImplemented, text));
@@ -141,10 +151,22 @@ impl Tunnel {
         };
         let addr = self.master(name.as_deref(), topic.as_deref()).await?;
         let within = forwarding::within(&request);
-        let answer = self.line.call(&addr, request, within).await;
         // Without a topic, a master is found by the one of its own name.
-        if let Some(topic) = topic.or(name) {
-            self.proxy.cluster.heard(&topic, &answer);
+        let topic = topic.or(name).unwrap_or_default();
+        let cluster = &self.proxy.cluster;
+        let answer = if matches!(via(request.code), Via::Waiting(_)) {
+            self.registration.introduce(&*self.line, &addr).await;
+            self.line.call(&addr, request, within).await
+        } else {
+            // These need no subscription, and would lose their order if they waited for it.
+            watched(self.line.call(&addr, request, within), || {
+                cluster.doubt_route(&topic)
+            })
+            .await
+        };
+        cluster.heard(&topic, &answer);
+        if answer.as_ref().map_or(true, lacks_subscription) {
+            self.registration.doubt(&addr);
         }
         answer.map_err(|error| Refusal::of_call(&error))
     }
@@ -197,36 +219,91 @@ impl Tunnel {
     /// Asks one of all masters.
     async fn ask(&self, addr: &str, request: &Command) -> Result<Command, CallError> {
         let within = forwarding::within(request);
-        let answer = self.line.call(addr, request.clone(), within).await;
-        answer.inspect_err(|_| self.proxy.cluster.doubt_masters())
+        let call = self.line.call(addr, request.clone(), within);
+        let answer = watched(call, || self.proxy.cluster.doubt_masters()).await;
+        answer.inspect_err(|_| {
+            self.registration.doubt(addr);
+            self.proxy.cluster.doubt_masters();
+        })
     }
 
-    /// Tells all masters; one that does not answer is told again with the client's next heartbeat.
+    /// Registers the client with each new master, which must know all members of a group and may have a transaction to check.
+    async fn follow_masters(&self) {
+        let mut changes = self.proxy.cluster.watch_masters();
+        while changes.changed().await.is_ok() {
+            let masters: Vec<_> = changes.borrow_and_update().values().cloned().collect();
+            self.registration.retain(&masters);
+            let calls = masters
+                .iter()
+                .map(|addr| self.registration.introduce(&*self.line, addr));
+            futures::future::join_all(calls).await;
+        }
+    }
+
+    /// Sends a request to all masters, and waits only briefly for the others once one has accepted it.
     async fn everywhere(&self, request: Command) -> Result<Command, Refusal> {
-        let masters = self.proxy.cluster.masters().await?;
-        let calls = masters.iter().map(|addr| self.ask(addr, &request));
-        let mut first = Err(Refusal::internal("no broker responds"));
-        for answer in futures::future::join_all(calls).await {
-            match answer {
-                Ok(answer) if answer.code == response_code::SUCCESS => return Ok(answer),
-                Ok(answer) => first = Ok(answer),
+        let request = &request;
+        let cluster = &self.proxy.cluster;
+        let registers = self.registration.note(request);
+        let masters = cluster.masters().await?;
+        let mut round = cluster.asker.at_once(masters.iter(), |addr| async move {
+            if !registers {
+                self.registration.introduce(&*self.line, addr).await;
+            }
+            self.ask(addr, request).await
+        });
+        let mut accepting = Vec::new();
+        let mut response = None;
+        while let Some((addr, outcome)) = round.next().await {
+            match outcome {
+                Ok(answer) => {
+                    let is_first = accepting.is_empty();
+                    if answer.code == response_code::SUCCESS {
+                        accepting.push(addr);
+                        round.have_enough();
+                    }
+                    // One master that asks for the subscriptions is enough.
+                    if is_first || answer.ext.is_true("IS_SUB_CHANGE") {
+                        response = Some(answer);
+                    }
+                }
                 Err(error) => tracing::debug!(%error, "cannot deliver a request to a broker"),
             }
         }
-        first
+        if registers {
+            self.registration.accepted_by(&accepting);
+            // A client that brokers refuse gets no room.
+            if accepting.is_empty() && response.is_some() {
+                self.registration.discard();
+            }
+        }
+        response.ok_or_else(|| Refusal::internal("no broker responds"))
     }
 
     async fn anywhere(&self, request: Command) -> Result<Command, Refusal> {
-        let masters = self.proxy.cluster.masters().await?;
+        let request = &request;
+        let cluster = &self.proxy.cluster;
+        let masters = cluster.masters().await?;
+        let mut round = cluster.asker.in_turn(masters.iter(), |addr| async move {
+            self.registration.introduce(&*self.line, addr).await;
+            self.ask(addr, request).await
+        });
         let mut last = Refusal::internal("no broker responds");
-        for addr in masters.iter() {
-            match self.ask(addr, &request).await {
+        while let Some((_, outcome)) = round.next().await {
+            match outcome {
                 Ok(answer) => return Ok(answer),
                 Err(error) => last = Refusal::of_call(&error),
             }
         }
         Err(last)
     }
+}
+
+fn lacks_subscription(answer: &Command) -> bool {
+    matches!(
+        answer.code,
+        response_code::SUBSCRIPTION_NOT_EXIST | response_code::SUBSCRIPTION_NOT_LATEST
+    )
 }
 
 fn refused(opaque: i32, refusal: Refusal) -> Command {

@@ -144,10 +144,14 @@ pub(super) async fn sync(
     let (limits, now) = (&proxy.options.limits, proxy.steady());
     let change = lite::change(context.client, request, limits.lite_topic_bytes_max)?;
     let terms = (proxy.cluster)
-        .group_that(&change.group, |terms| {
-            let lite = terms.bound_to(&change.group, &change.topic)?;
-            lite.check_quota(&change).map(|()| lite.clone())
-        })
+        .group_that(
+            &change.group,
+            std::slice::from_ref(&change.topic),
+            |terms| {
+                let lite = terms.bound_to(&change.group, &change.topic)?;
+                lite.check_quota(&change).map(|()| lite.clone())
+            },
+        )
         .await?;
     if change.action == LiteAction::PartialAdd {
         let mut rate = proxy.subscribers.rate.lock();
@@ -251,9 +255,11 @@ impl Proxy {
         let Ok(route) = self.cluster.route(&subscriber.terms.parent).await else {
             return;
         };
-        let masters: Vec<_> = route.readers().collect();
-        for (_, addr) in masters {
-            let Some((sample, true)) = self.lite_client(subscriber, addr, SAMPLE).await else {
+        let masters: Vec<_> = route.readers().map(|(_, addr)| addr).collect();
+        let ask = |addr| async move { self.lite_client(subscriber, addr, SAMPLE).await.ok_or(()) };
+        let mut round = self.cluster.asker.in_turn(masters, ask);
+        while let Some((addr, outcome)) = round.next().await {
+            let Ok((sample, true)) = outcome else {
                 continue;
             };
             if subscriber.set.lock().matches(&sample) {
@@ -289,7 +295,7 @@ impl Proxy {
     /// Removes the subscriptions of a client that has ended, if its group is a lite group. A client that is merely
     /// silent may have moved to another proxy, so its subscriptions are left to the brokers' timeout.
     pub(super) async fn unsubscribe(&self, caller: &Caller, owner: &Owner) -> Result<(), Refusal> {
-        let terms = self.cluster.group(&owner.group).await?;
+        let terms = self.cluster.group(&owner.group, &[]).await?;
         let Some(terms) = &terms.lite else {
             return Ok(());
         };

@@ -102,15 +102,25 @@ impl Proxy {
         let mut masters = BTreeSet::new();
         for topic in member::topics(&known.settings) {
             if let Ok(route) = self.cluster.route(&topic).await {
-                masters.extend(route.masters().map(|(_, addr)| addr.to_owned()));
+                masters.extend(self.cluster.masters_of(&route));
             }
         }
         let data = member::heartbeat(client, &known.settings, known.changed);
         let mut cmd =
             caller.restrict(Command::request(request_code::HEART_BEAT).with_body(data.to_json()));
         cmd.language = known.language;
-        for addr in masters {
-            match line.way.call(&addr, cmd.clone(), REQUEST_TIMEOUT).await {
+        let asker = &self.cluster.asker;
+        let mut awaited: BTreeSet<&str> = masters.iter().map(String::as_str).collect();
+        let mut round = asker.at_once(&masters, |addr| {
+            line.way.call(addr, cmd.clone(), REQUEST_TIMEOUT)
+        });
+        while let Some((addr, outcome)) = round.next().await {
+            awaited.remove(addr);
+            // Other clients' heartbeats wait behind this one.
+            if outcome.is_ok() && awaited.iter().all(|addr| asker.is_silent(addr)) {
+                round.have_enough();
+            }
+            match outcome {
                 Ok(answer) if answer.code == response_code::SUCCESS => {}
                 Ok(answer) => {
                     let remark = answer.remark.as_deref().unwrap_or_default();

@@ -26,13 +26,14 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use rmq_net::Asker;
 use rmq_types::{Moment, Timestamp};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_stream::Stream;
 use tonic::{Request, Response, Streaming};
 
 use crate::access::Access;
-use crate::backend::Cluster;
+use crate::backend::{Cluster, SILENT_FOR};
 use crate::clocks::Clocks;
 use crate::config::Options;
 use crate::incoming::Seats;
@@ -70,8 +71,8 @@ pub(crate) struct Proxy {
     pub(crate) renewed: Notify,
     renewals: Mutex<Renewals>,
     attempts: Mutex<Attempts>,
-    /// Counts messages without a group, to go round the queues.
-    turn: AtomicUsize,
+    /// The masters that do not complete sends. They may well respond to other requests.
+    writers: Asker,
     requests: Arc<Semaphore>,
     receives: Arc<Semaphore>,
     telemetries: Arc<Semaphore>,
@@ -116,7 +117,7 @@ impl Proxy {
                 limits.receives_max,
                 RandomState::new().hash_one(0),
             )),
-            turn: AtomicUsize::new(0),
+            writers: Asker::new(SILENT_FOR),
             requests: Arc::new(Semaphore::new(limits.requests_max)),
             receives: Arc::new(Semaphore::new(limits.receives_max)),
             telemetries: Arc::new(Semaphore::new(limits.clients_max)),

@@ -43,7 +43,7 @@ pub(super) async fn assignment(
     let group = validate::group(request.group.as_ref())?;
     let endpoints = endpoints(request.endpoints)?;
     let route = proxy.cluster.route(&topic).await?;
-    let terms = proxy.cluster.group(&group).await?;
+    let terms = proxy.cluster.group(&group, &[topic]).await?;
     let named = context.as_named(request.topic);
     let assignments = match terms.lite {
         Some(_) => route.lite_assignments(&named, &endpoints),

@@ -187,7 +187,10 @@ async fn plan(
         return Err(route.no_queue("readable"));
     };
     let mut plan = Plan {
-        terms: proxy.cluster.group(&group).await?,
+        terms: proxy
+            .cluster
+            .group(&group, std::slice::from_ref(&topic))
+            .await?,
         named: context.as_named(queue.topic),
         caller: context.caller,
         owner: Owner {

@@ -1,10 +1,11 @@
 //! SendMessage: one request of a client becomes one request to one broker.
 //!
 //! **Invariant:** a request is sent a second time only if the first certainly never reached a
-//! broker, or was refused for its list of queues. A message group or lite topic always goes to its own queue.
+//! broker, or was refused for its list of queues. A message group or lite topic always goes to its own queue;
+//! other messages avoid a master that does not complete sends, if the topic has another.
 
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use rmq_protocol::header::{SendMessageResponse as Stored, SendMessageV2};
@@ -13,7 +14,7 @@ use rmq_protocol::order;
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use rmq_types::system;
 
-use crate::backend::fields;
+use crate::backend::{fields, watched};
 use crate::proto::v2::{
     Code, MessageType, SendMessageRequest, SendMessageResponse, SendResultEntry, Status,
 };
@@ -70,9 +71,18 @@ pub(super) async fn send(
     let (mut header, cmd) = prepared(batch)?;
     let mut deadline = None;
     let mut within = context.within(WITHIN);
-    let mut avoided = None;
+    let mut unreachable = None;
+    let turn = if group.is_none() {
+        route.next_turn()
+    } else {
+        0
+    };
     loop {
-        let place = place(&proxy, &route, group.as_deref(), avoided.as_deref())?;
+        let place = match &group {
+            Some(group) => route.of_group(group),
+            None => unordered_place(&proxy, &route, turn, unreachable.as_deref()),
+        };
+        let place = place.ok_or_else(|| route.no_queue("writable"))?;
         header.queue_id = place.queue;
         header.broker_name = Some(place.broker.to_owned().into());
         let mut cmd = cmd.clone().with_header(&header);
@@ -80,7 +90,11 @@ pub(super) async fn send(
             cmd = cmd.with_ext(order::STAMP, version.to_string());
         }
         let cmd = context.caller.restrict(cmd);
-        let answer = proxy.cluster.exchange(place.addr, cmd, within).await;
+        let late = || {
+            proxy.writers.note_silence(place.addr);
+            proxy.cluster.doubt_route(&sent.topic);
+        };
+        let answer = watched(pin!(proxy.cluster.exchange(place.addr, cmd, within)), late).await;
         proxy.cluster.heard(&sent.topic, &answer);
         match answer {
             Ok(answer) if is_for_other_list(&answer) && within > 4 * REROUTE => {
@@ -89,12 +103,19 @@ pub(super) async fn send(
                 route = proxy.cluster.route(&sent.topic).await?;
                 within = deadline.saturating_duration_since(Instant::now());
             }
-            Ok(answer) => return stored(sent, place.broker, &answer),
+            Ok(answer) => {
+                if answer.code == response_code::SUCCESS {
+                    proxy.writers.note_response(place.addr);
+                } else if cannot_write(&answer) {
+                    proxy.writers.note_silence(place.addr);
+                }
+                return stored(sent, place.broker, &answer);
+            }
             Err(error) => {
-                if avoided.is_some() || !error.is_unsent() || group.is_some() {
+                if unreachable.is_some() || !error.is_unsent() || group.is_some() {
                     return Err(Refusal::of_call(&error));
                 }
-                avoided = Some(place.broker.to_owned());
+                unreachable = Some(place.addr.to_owned());
             }
         }
     }
@@ -105,17 +126,37 @@ fn is_for_other_list(answer: &Command) -> bool {
         && (answer.remark.as_deref()).is_some_and(|it| it.starts_with(order::CHANGING))
 }
 
-fn place<'r>(
+/// Whether a refusal is about the master, and not about this message or its sender.
+fn cannot_write(answer: &Command) -> bool {
+    matches!(
+        answer.code,
+        response_code::FLUSH_DISK_TIMEOUT
+            | response_code::FLUSH_SLAVE_TIMEOUT
+            | response_code::SLAVE_NOT_AVAILABLE
+            | response_code::SERVICE_NOT_AVAILABLE
+    ) && !is_for_other_list(answer)
+}
+
+fn unordered_place<'r>(
     proxy: &Proxy,
     route: &'r Route,
-    group: Option<&str>,
-    avoided: Option<&str>,
-) -> Result<Place<'r>, Refusal> {
-    let place = match group {
-        Some(group) => route.of_group(group),
-        None => route.in_turn(proxy.turn.fetch_add(1, Ordering::Relaxed), avoided),
+    turn: usize,
+    unreachable: Option<&str>,
+) -> Option<Place<'r>> {
+    let is_unreachable = |addr: &str| unreachable == Some(addr);
+    let is_avoided = |addr: &str| {
+        is_unreachable(addr) || proxy.writers.is_silent(addr) || proxy.cluster.asker.is_silent(addr)
     };
-    place.ok_or_else(|| route.no_queue("writable"))
+    let place = route.in_turn(turn, is_avoided)?;
+    if is_unreachable(place.addr) {
+        // All are avoided, and a slow master is better than none.
+        route.in_turn(turn, is_unreachable)
+    } else if proxy.writers.admit(place.addr) {
+        Some(place)
+    } else {
+        // Another send may just have taken the trial.
+        route.in_turn(turn, is_avoided)
+    }
 }
 
 /// The header and the request without it: the queue is chosen at each try.

@@ -65,8 +65,8 @@ pub(crate) struct Client {
 struct Session {
     client: Client,
     seen: Moment,
-    /// Last heartbeat to brokers.
-    beaten: Moment,
+    /// Last heartbeat to brokers; `None` if a new master has not had it.
+    beaten: Option<Moment>,
     channels: Vec<Channel>,
     /// The user who holds the client id until the session ends, also between two streams.
     owner: Option<String>,
@@ -148,7 +148,7 @@ impl Sessions {
                 line: None,
             },
             seen: now,
-            beaten: now,
+            beaten: Some(now),
             channels: Vec::new(),
             owner: None,
             seats: Vec::new(),
@@ -163,7 +163,7 @@ impl Sessions {
         session.client.language = language;
         session.client.claim.clone_from(&channel.claim);
         session.seen = now;
-        session.beaten = now;
+        session.beaten = Some(now);
         if !session.channels.iter().any(|known| known.id == channel.id) {
             session.channels.push(channel.clone());
         }
@@ -235,14 +235,21 @@ impl Sessions {
         false
     }
 
+    /// Has brokers hear of every client with the next beat.
+    pub(crate) fn make_all_due(&self) {
+        for session in self.table.lock().values_mut() {
+            session.beaten = None;
+        }
+    }
+
     /// Clients of which brokers should hear again; the next time is a beat away.
     pub(crate) fn due(&self, now: Moment) -> Vec<String> {
         let mut table = self.table.lock();
         let due = table
             .iter_mut()
-            .filter(|(_, session)| now.since(session.beaten) >= BEAT);
+            .filter(|(_, session)| session.beaten.is_none_or(|at| now.since(at) >= BEAT));
         due.map(|(client, session)| {
-            session.beaten = now;
+            session.beaten = Some(now);
             client.clone()
         })
         .collect()

@@ -23,7 +23,7 @@ use crate::rules::permission::{Permission, Protected as _};
 use crate::rules::refusal::{self, Refusal};
 use crate::rules::renewal::Owner;
 use crate::rules::settings::{self, Role};
-use crate::rules::validate;
+use crate::rules::{member, validate};
 
 /// Commands that may wait for a client.
 const QUEUE: usize = 16;
@@ -196,7 +196,8 @@ impl Telemetry {
             }
             Role::Consumer { group, .. } => {
                 let name_bytes_max = self.proxy.options.limits.lite_topic_bytes_max;
-                let merged = self.proxy.cluster.group_that(group, |terms| {
+                let topics = member::topics(&told);
+                let merged = self.proxy.cluster.group_that(group, &topics, |terms| {
                     terms.check_consumer(group, &told)?;
                     Ok(settings::for_consumer(
                         as_sent.clone(),

@@ -4,6 +4,8 @@
 //! [`limits::QUEUES_MAX`], whatever the NameServer says.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rmq_protocol::body::{PERM_READ, PERM_WRITE, QueueData, TopicRouteData};
 use rmq_protocol::shard;
@@ -39,6 +41,8 @@ pub(crate) struct Route {
     /// By name of the broker.
     writable: Vec<Writable>,
     queues: u32,
+    /// Counts the topic's unordered sends, to go round its queues.
+    turn: Arc<AtomicUsize>,
 }
 
 impl Route {
@@ -74,7 +78,18 @@ impl Route {
             masters,
             writable,
             queues,
+            turn: Arc::default(),
         }
+    }
+
+    /// Goes on round the queues from where the topic's previous route is.
+    pub(crate) fn continue_from(&mut self, previous: &Self) {
+        self.turn = Arc::clone(&previous.turn);
+    }
+
+    /// The number of the next unordered send, for [`Self::in_turn`].
+    pub(crate) fn next_turn(&self) -> usize {
+        self.turn.fetch_add(1, Ordering::Relaxed)
     }
 
     /// The version of the fixed list of queues, if the topic keeps its order.
@@ -131,17 +146,19 @@ impl Route {
         self.nth(shard::index(group, self.queues)?)
     }
 
-    /// The `turn`-th queue in turn, of brokers other than `avoided` if there are any: neighbours in
+    /// The `turn`-th queue in turn, of masters whose address is not avoided if there are any: neighbours in
     /// turn are queues of different brokers.
-    pub(crate) fn in_turn(&self, turn: usize, avoided: Option<&str>) -> Option<Place<'_>> {
+    pub(crate) fn in_turn(
+        &self,
+        turn: usize,
+        is_avoided: impl Fn(&str) -> bool,
+    ) -> Option<Place<'_>> {
         let is_led = |one: &&Writable| one.addr.is_some();
-        let is_open = |one: &&Writable| is_led(one) && avoided != Some(one.broker.as_str());
-        let open = self.writable.iter().filter(is_open).count();
-        let brokers: Vec<&Writable> = if open > 0 {
-            self.writable.iter().filter(is_open).collect()
-        } else {
-            self.writable.iter().filter(is_led).collect()
-        };
+        let is_open = |one: &&Writable| one.addr.as_deref().is_some_and(|addr| !is_avoided(addr));
+        let mut brokers: Vec<&Writable> = self.writable.iter().filter(is_open).collect();
+        if brokers.is_empty() {
+            brokers.extend(self.writable.iter().filter(is_led));
+        }
         let one = brokers.get(turn.checked_rem(brokers.len())?)?;
         let queue = (turn / brokers.len()) % one.queues as usize;
         Some(Place {

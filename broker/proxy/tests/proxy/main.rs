@@ -3,6 +3,7 @@
 
 mod access;
 mod common;
+mod failures;
 mod lite;
 mod lost_pops;
 mod members;

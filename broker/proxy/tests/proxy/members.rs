@@ -13,13 +13,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 /// A client that told its settings and answers commands.
-struct Member {
+pub(crate) struct Member {
     sender: mpsc::Sender<TelemetryCommand>,
     commands: Streaming<TelemetryCommand>,
 }
 
 impl Member {
-    async fn join(client: &mut Client, id: &str, settings: Settings) -> Self {
+    pub(crate) async fn join(client: &mut Client, id: &str, settings: Settings) -> Self {
         let (sender, receiver) = mpsc::channel(8);
         let told = TelemetryCommand {
             status: None,

@@ -23,14 +23,14 @@ impl Service for Answers {
     }
 }
 
-struct Front {
-    stage: Stage,
+pub(crate) struct Front {
+    pub(crate) stage: Stage,
     client: Client,
     addr: String,
 }
 
 impl Front {
-    async fn new(brokers: &[(&'static str, &'static str)]) -> Self {
+    pub(crate) async fn new(brokers: &[(&'static str, &'static str)]) -> Self {
         let stage = Stage::with(brokers, |options| options.remoting = RemotingPort::At(0)).await;
         let addr = stage.proxy.remoting_addr().unwrap().to_string();
         let client = Client::new(ClientOptions {
@@ -44,7 +44,7 @@ impl Front {
         }
     }
 
-    async fn call(&self, cmd: Command) -> Command {
+    pub(crate) async fn call(&self, cmd: Command) -> Command {
         self.client.call(&self.addr, cmd, WITHIN).await.unwrap()
     }
 }

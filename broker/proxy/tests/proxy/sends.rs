@@ -1,5 +1,6 @@
 //! Sends, routes and what is refused, seen by a client of the proxy.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::common::{self, Stage, call, connect, endpoints, message, named};
@@ -11,7 +12,7 @@ fn send(messages: Vec<v2::Message>) -> Request<v2::SendMessageRequest> {
     call(v2::SendMessageRequest { messages })
 }
 
-async fn code(stage: &mut Stage, messages: Vec<v2::Message>) -> Code {
+pub(crate) async fn code(stage: &mut Stage, messages: Vec<v2::Message>) -> Code {
     let answer = stage.client.send_message(send(messages)).await.unwrap();
     answer.into_inner().status.unwrap().code()
 }
@@ -157,7 +158,7 @@ async fn a_message_group_has_one_queue_and_other_messages_go_round() {
         assert_eq!(code(&mut stage, vec![message("t", "id")]).await, Code::Ok);
     }
     let state = stage.fake.state();
-    let places = |fifo: bool| -> std::collections::BTreeSet<_> {
+    let places = |fifo: bool| -> BTreeSet<_> {
         let sent = state.sent.iter();
         sent.filter(|sent| sent.properties.contains("__SHARDINGKEY") == fifo)
             .map(|sent| (sent.addr.clone(), sent.queue))
@@ -385,4 +386,20 @@ async fn a_send_that_is_refused_for_its_list_is_routed_again_with_the_new_stamp(
     let state = stage.fake.state();
     let stamps: Vec<_> = state.sent.iter().map(|it| it.stamp.as_deref()).collect();
     assert_eq!(stamps, ["1", "1", "2"].map(Some));
+}
+
+#[tokio::test]
+async fn a_producer_that_alternates_between_topics_fills_all_queues_of_both() {
+    let mut stage = Stage::with(&[("a", "h:1"), ("b", "h:2")], |_| {}).await;
+    for topic in ["t", "mixed"].repeat(8) {
+        // This refusal has the route read again, which must not restart the turn.
+        stage.fake.set(|state| state.send_code = Some(1));
+        code(&mut stage, vec![message(topic, "id")]).await;
+    }
+    let state = stage.fake.state();
+    for first in 0..2 {
+        let sent = state.sent.iter().skip(first).step_by(2);
+        let queues: BTreeSet<_> = sent.map(|it| (&it.addr, it.queue)).collect();
+        assert_eq!(queues.len(), 8, "{queues:?}");
+    }
 }

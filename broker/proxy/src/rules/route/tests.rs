@@ -76,18 +76,27 @@ fn ordered_groups_are_assigned_queues_and_others_brokers_with_a_master() {
 fn messages_go_round_all_brokers_and_queues_and_around_a_broken_broker() {
     let route = route();
     let names: Vec<_> = (0..4)
-        .map(|turn| route.in_turn(turn, None).unwrap())
+        .map(|turn| route.in_turn(turn, |_| false).unwrap())
         .map(|place| (place.broker, place.queue))
         .collect();
     assert_eq!(names, [("a", 0), ("b", 0), ("a", 0), ("b", 1)]);
-    assert_eq!(route.in_turn(0, Some("a")).unwrap().broker, "b");
+    assert_eq!(
+        route
+            .in_turn(0, |addr| route.master("a") == Some(addr))
+            .unwrap()
+            .broker,
+        "b"
+    );
     let only = Route::new(TopicRouteData {
         broker_datas: route.data.broker_datas[1..2].to_vec(),
         queue_datas: route.data.queue_datas[1..2].to_vec(),
         ..TopicRouteData::default()
     });
-    assert_eq!(only.in_turn(7, Some("a")).unwrap().broker, "a");
-    assert_eq!(Route::new(TopicRouteData::default()).in_turn(0, None), None);
+    assert_eq!(only.in_turn(7, |_| true).unwrap().broker, "a");
+    assert_eq!(
+        Route::new(TopicRouteData::default()).in_turn(0, |_| false),
+        None
+    );
 }
 
 #[test]

@@ -127,6 +127,12 @@ pub(crate) struct State {
     pub routes_asked: usize,
     /// Addresses nobody listens at.
     pub down: Vec<String>,
+    /// Addresses that never respond. No deadline applies, so a proxy that waits for one fails its test.
+    pub frozen: Vec<&'static str>,
+    /// The codes of the requests that went there.
+    pub unanswered: Vec<i32>,
+    /// The group that has none of the topics.
+    pub unrelated: Option<&'static str>,
     /// Pops that found nothing return at once.
     pub no_wait: bool,
     pub pops_now: usize,
@@ -215,7 +221,7 @@ impl Fake {
         }
         let version = self.state().list_version;
         let queues = self.brokers.iter().map(|it| (it.0.to_owned(), 4)).collect();
-        let data = TopicRouteData {
+        let mut data = TopicRouteData {
             queue_list: version.map(|version| QueueList {
                 fixed_at: 1,
                 version,
@@ -235,6 +241,10 @@ impl Fake {
                 .collect(),
             ..TopicRouteData::default()
         };
+        if let Some(name) = self.state().unrelated {
+            data.broker_datas.retain(|it| it.broker_name != name);
+            data.queue_datas.retain(|it| it.broker_name != name);
+        }
         Command::success(0).with_body(data.to_json())
     }
 
@@ -435,6 +445,20 @@ impl Fake {
                 let now = self.clock.now().millis() + self.state().ahead;
                 Command::success(0).with_ext("rmqNow", now.to_string())
             }
+            req::PULL_MESSAGE => {
+                let is_subscribed = self
+                    .state()
+                    .beats
+                    .iter()
+                    .any(|(_, at, beat)| at == addr && !beat.without_sub);
+                let code = if is_subscribed {
+                    resp::PULL_NOT_FOUND
+                } else {
+                    resp::SUBSCRIPTION_NOT_EXIST
+                };
+                Command::response(0, code)
+            }
+            req::UNREGISTER_CLIENT | req::CHECK_CLIENT_CONFIG => Command::success(0),
             req::ACK_MESSAGE => self.ack(&cmd),
             req::CHANGE_MESSAGE_INVISIBLETIME => self.change(&cmd),
             req::CONSUMER_SEND_MSG_BACK => self.send_back(&cmd),
@@ -468,6 +492,9 @@ impl Drop for Line {
 
 impl Upstream for Line {
     fn call<'a>(&'a self, addr: &'a str, cmd: Command, within: Duration) -> Answer<'a> {
+        if self.fake.state().frozen.contains(&addr) {
+            return self.fake.call(addr, cmd, within);
+        }
         if cmd.code == req::HEART_BEAT {
             let beat = HeartbeatData::from_json(&cmd.body).unwrap();
             self.fake.set(|state| {
@@ -504,6 +531,10 @@ impl Upstream for Fake {
                 });
             }
             let code = cmd.code;
+            if self.state().frozen.contains(&addr) {
+                self.set(|state| state.unanswered.push(code));
+                return std::future::pending().await;
+            }
             // What a broker gets has gone over a wire: names are text.
             let answer = tokio::time::timeout(within, self.answer(addr, cmd)).await;
             answer.map_err(|_| CallError::Timeout {
@@ -556,7 +587,10 @@ impl Stage {
         brokers: &[(&'static str, &'static str)],
         change: impl FnOnce(&mut Options),
     ) -> Self {
-        let fake = Fake::new(brokers);
+        Self::before(Fake::new(brokers), change).await
+    }
+
+    pub(crate) async fn before(fake: Arc<Fake>, change: impl FnOnce(&mut Options)) -> Self {
         fake.set(|state| {
             state.topics.insert("t".into(), None);
             state.topics.insert("fifo".into(), Some("FIFO".into()));

@@ -1,12 +1,12 @@
 //! The client all calls hang on: NameServer addresses, deadlines, one exchange.
 //!
-//! **Invariant:** every request has a deadline. Reads ask the NameServers one after the other until
-//! one answers; a server that answers with an error code is not asked around. Keeps no route.
+//! **Invariant:** every request has a deadline. Reads ask the NameServers in turn, without waiting for a
+//! silent one; a server that answers with an error code is not asked around. Keeps no route.
 
 use std::{sync::Arc, time::Duration};
 
 use rmq_net::dial::AddressMap;
-use rmq_net::{Client, ClientOptions, ClientSecurity, Credentials};
+use rmq_net::{Asker, Client, ClientOptions, ClientSecurity, Credentials};
 use rmq_protocol::{
     header::{DecodeHeader, EncodeHeader},
     json::JsonError,
@@ -18,6 +18,8 @@ use crate::{AskError, NameServerError};
 
 /// Longest wait for a connection; the deadline of a request ends it sooner.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a server that did not respond is remembered: several polls of the console or the operator.
+const SILENT_FOR: Duration = Duration::from_secs(30);
 
 /// How an [`AdminClient`] behaves.
 #[derive(Clone)]
@@ -59,6 +61,7 @@ impl std::fmt::Debug for AdminOptions {
 #[derive(Clone, Debug)]
 pub struct AdminClient {
     client: Client,
+    asker: Asker,
     name_servers: Arc<[String]>,
     pub(crate) options: AdminOptions,
 }
@@ -76,6 +79,7 @@ impl AdminClient {
         };
         Self {
             client: Client::new(client),
+            asker: Asker::new(SILENT_FOR),
             name_servers: name_servers.into(),
             options,
         }
@@ -86,7 +90,7 @@ impl AdminClient {
     pub fn with_credentials(&self, credentials: Credentials) -> Self {
         let mut options = self.options.clone();
         options.security.credentials = Some(credentials);
-        Self::new(&self.name_servers, options)
+        self.sibling(&self.name_servers, options)
     }
 
     /// A client with the same TLS that signs nothing.
@@ -94,13 +98,27 @@ impl AdminClient {
     pub fn without_credentials(&self) -> Self {
         let mut options = self.options.clone();
         options.security.credentials = None;
-        Self::new(&self.name_servers, options)
+        self.sibling(&self.name_servers, options)
     }
 
     /// A client with the same TLS and credentials, for other NameServers.
     #[must_use]
     pub fn with_name_servers(&self, name_servers: &[String]) -> Self {
-        Self::new(name_servers, self.options.clone())
+        self.sibling(name_servers, self.options.clone())
+    }
+
+    /// A client with its own connections that shares what is known of silent servers.
+    fn sibling(&self, name_servers: &[String], options: AdminOptions) -> Self {
+        Self {
+            asker: self.asker.clone(),
+            ..Self::new(name_servers, options)
+        }
+    }
+
+    /// The way to ask several servers, which remembers those that did not respond to this client.
+    #[must_use]
+    pub fn asker(&self) -> &Asker {
+        &self.asker
     }
 
     /// The NameServers' addresses.
@@ -146,9 +164,11 @@ impl AdminClient {
         cmd: &Command,
     ) -> Result<(String, Command), NameServerError> {
         let mut causes = Vec::new();
-        for addr in self.name_servers.iter() {
-            match self.exchange(addr, cmd.clone()).await {
-                Ok(answer) => return Ok((addr.clone(), answer)),
+        let ask = |addr| self.exchange(addr, cmd.clone());
+        let mut round = self.asker.in_turn(self.name_servers(), ask);
+        while let Some((addr, outcome)) = round.next().await {
+            match outcome {
+                Ok(answer) => return Ok((addr.to_owned(), answer)),
                 Err(cause) => {
                     tracing::debug!(%addr, %cause, "skipping an unreachable NameServer");
                     causes.push(cause);

@@ -15,19 +15,13 @@ use rmq_protocol::{
     remoting::{Command, request_code},
 };
 use rmq_types::{ClusterName, TopicName, system};
-use tokio::{
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use tokio::time::sleep;
 
 use crate::{
     AdminClient, AskError, Gap, NameServerAnswer, NameServerError,
     client::{body, request},
 };
 
-/// How long other NameServers are awaited after one has responded. A dead one must not cost every
-/// call its whole time limit.
-const STRAGGLER_WAIT: Duration = Duration::from_millis(500);
 /// How long a NameServer may be silent about its roster before it is asked for its version.
 const SILENCE_WAIT: Duration = Duration::from_millis(200);
 /// `V5_0_0_SNAPSHOT`. Earlier Java NameServers never respond to a request that they do not know.
@@ -165,25 +159,23 @@ impl AdminClient {
         &self,
         topic: Option<&TopicName>,
     ) -> Result<BTreeMap<String, Expected>, NameServerError> {
-        let mut asked = JoinSet::new();
-        for addr in self.name_servers().iter().cloned() {
-            let (admin, topic) = (self.clone(), topic.cloned());
-            asked.spawn(async move { (admin.roster_at(&addr, topic.as_ref()).await, addr) });
-        }
+        let mut round = self
+            .asker()
+            .at_once(self.name_servers(), |addr| self.roster_at(addr, topic));
         let mut groups: BTreeMap<String, Expected> = BTreeMap::new();
-        let (mut wait, mut causes) = (Duration::MAX, Vec::new());
-        while let Ok(Some(Ok((outcome, addr)))) = timeout(wait, asked.join_next()).await {
+        let mut causes = Vec::new();
+        while let Some((addr, outcome)) = round.next().await {
             match outcome {
                 Ok(roster) => {
-                    wait = STRAGGLER_WAIT;
+                    round.have_enough();
                     for (name, group) in roster.unwrap_or_default().groups {
-                        groups.entry(name).or_default().add(&addr, group);
+                        groups.entry(name).or_default().add(addr, group);
                     }
                 }
                 Err(cause) => causes.push(cause),
             }
         }
-        if wait == Duration::MAX {
+        if causes.len() == self.name_servers().len() {
             let addresses = self.name_servers().to_vec();
             return Err(NameServerError::NoneAnswers { addresses, causes });
         }

@@ -232,7 +232,8 @@ impl AdminClient {
 
     async fn view(&self, addr: String) -> View {
         let (mut perms, mut roster) = (BTreeMap::new(), None);
-        let info = match self.cluster_info_at(&addr).await {
+        let read = Box::pin(self.cluster_info_at(&addr));
+        let info = match self.asker().check(&addr, read).await {
             Ok(info) => self.roster_at(&addr, None).await.map(|found| {
                 roster = found;
                 info
@@ -260,7 +261,10 @@ impl AdminClient {
 
     async fn look(&self, found: Found) -> GroupSight {
         let members = in_parallel(found.members, |(id, addr)| async move {
-            let runtime = self.runtime(&addr).await;
+            let runtime = self
+                .asker()
+                .check(&addr, Box::pin(self.runtime(&addr)))
+                .await;
             MemberSight { id, addr, runtime }
         })
         .await;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use rmq_types::ClusterName;
 
 use super::Controllers;
-use crate::{AdminClient, AskError, ConfigMap, TargetError, answers::in_parallel};
+use crate::{AdminClient, AskError, ConfigMap, TargetError};
 
 const ENABLED: &str = "enableControllerMode";
 const ADDRESSES: &str = "controllerAddr";
@@ -27,11 +27,17 @@ impl AdminClient {
 
     /// The controllers that the brokers at these addresses name, each once.
     pub(crate) async fn controllers_of(&self, brokers: Vec<String>) -> Vec<String> {
-        let configs = in_parallel(
-            brokers,
-            |addr| async move { self.broker_config(&addr).await },
-        );
-        addresses_in(&configs.await)
+        let mut round = self
+            .asker()
+            .at_once(&brokers, |addr| self.broker_config(addr));
+        let mut configs = Vec::new();
+        while let Some((_, config)) = round.next().await {
+            if !addresses_in(std::slice::from_ref(&config)).is_empty() {
+                round.have_enough();
+            }
+            configs.push(config);
+        }
+        addresses_in(&configs)
     }
 }
 

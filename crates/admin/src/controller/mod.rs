@@ -18,10 +18,7 @@ use rmq_protocol::{
     remoting::{Command, request_code, response_code},
 };
 use rmq_types::BrokerName;
-use tokio::{
-    task::JoinSet,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     AdminClient, AskError,
@@ -169,7 +166,8 @@ impl Controllers {
 
     async fn look_at(&self, addresses: Vec<String>) -> Vec<ControllerSight> {
         in_parallel(addresses, |addr| async move {
-            let belief = self.admin.controller_belief(&addr).await;
+            let read = Box::pin(self.admin.controller_belief(&addr));
+            let belief = self.admin.asker().check(&addr, read).await;
             ControllerSight { addr, belief }
         })
         .await
@@ -178,18 +176,15 @@ impl Controllers {
     /// Address of the one that leads. One that does not answer is not waited for once another says
     /// that it leads.
     pub async fn leader(&self) -> Result<String, ControllerError> {
-        let mut asked = JoinSet::new();
-        for addr in self.addresses.iter().cloned() {
-            let admin = self.admin.clone();
-            asked.spawn(async move { (admin.controller_belief(&addr).await, addr) });
-        }
-        let (mut named, mut causes) = (None, Vec::new());
-        while let Some(answer) = asked.join_next().await {
-            match answer {
-                Ok((Ok(belief), addr)) if belief.leads => return Ok(addr),
-                Ok((Ok(belief), _)) => named = belief.leader.map(|(_, addr)| addr).or(named),
-                Ok((Err(error), _)) => causes.push(error),
-                Err(_) => {}
+        let ask = |addr| self.admin.controller_belief(addr);
+        let mut round = self.admin.asker().at_once(self.addresses(), ask);
+        let mut named = None;
+        let mut causes = Vec::new();
+        while let Some((addr, outcome)) = round.next().await {
+            match outcome {
+                Ok(belief) if belief.leads => return Ok(addr.to_owned()),
+                Ok(belief) => named = belief.leader.map(|(_, addr)| addr).or(named),
+                Err(error) => causes.push(error),
             }
         }
         named.ok_or_else(|| ControllerError::NoLeader {

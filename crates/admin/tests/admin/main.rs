@@ -3,6 +3,7 @@
 
 mod common;
 mod controllers;
+mod frozen;
 mod messages;
 mod old_name_servers;
 mod quotas;

@@ -15,7 +15,6 @@ use std::{
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use futures::{StreamExt as _, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
 use rmq_admin::AdminClient;
@@ -34,8 +33,6 @@ use crate::{GroupUser, Options, oidc::Person};
 
 /// A changed password or permission reaches the lists after this time, and other pages at once.
 const RECHECK_AFTER: Duration = Duration::from_secs(10);
-/// How long to wait for the other brokers once one has responded.
-const STRAGGLER_WAIT: Duration = Duration::from_millis(500);
 const CREDENTIAL_BYTES_MAX: usize = 1024;
 /// Begins the key of a session, unlike the cookie of a browser that has not logged in.
 const SESSION_MARK: &str = "in.";
@@ -369,7 +366,7 @@ impl Access {
     /// Asks every master, and the replicas of a group that has none. One refusal refuses the user.
     async fn ask_brokers(&self, admin: &AdminClient, was_accepted: bool) -> Result<Verdict> {
         let (_, info) = self.options.admin.cluster_info().await?;
-        let mut pending = FuturesUnordered::new();
+        let mut brokers = Vec::new();
         for group in info.broker_addr_table.values() {
             if self
                 .options
@@ -383,20 +380,22 @@ impl Access {
                     .iter()
                     .filter(|(id, _)| **id == 0 || !has_master)
                 {
-                    pending.push(admin.visible_names_at(addr));
+                    brokers.push(addr);
                 }
             }
         }
         let mut outcome = Err(Error::unavailable(
             "no broker of this cluster is registered with the NameServers",
         ));
-        let mut wait = Duration::MAX;
-        while let Ok(Some(response)) = tokio::time::timeout(wait, pending.next()).await {
+        let mut round = admin
+            .asker()
+            .at_once(brokers, |addr| admin.visible_names_at(addr));
+        while let Some((_, response)) = round.next().await {
             match response {
                 Ok(names) => {
                     // A broker without ACL accepts anybody, so it must not outrun one that refuses.
                     if names.authentication || was_accepted {
-                        wait = STRAGGLER_WAIT;
+                        round.have_enough();
                     }
                     outcome = Ok(merge(outcome.ok(), names));
                 }

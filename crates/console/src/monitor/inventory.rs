@@ -122,10 +122,13 @@ async fn read_broker(
     target: &Target,
 ) -> Result<(Activity, ProducerTable), AskError> {
     let addr = target.address()?;
-    Ok((
-        admin.activity_at(addr).await?,
-        admin.producers_at(addr).await?,
-    ))
+    let read = async {
+        Ok((
+            admin.activity_at(addr).await?,
+            admin.producers_at(addr).await?,
+        ))
+    };
+    admin.asker().check(addr, Box::pin(read)).await
 }
 
 pub(crate) fn is_system_topic(topic: &str, target: &Target) -> bool {

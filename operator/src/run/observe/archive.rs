@@ -3,7 +3,7 @@
 //! **Invariant:** a cluster without either causes no request. A pod that still has earlier restore settings does not
 //! speak for its group, unless it has finished. Of a Secret only the names of its keys are used.
 
-use super::ask::twice;
+use super::ask::check;
 use crate::build::archive::restore_record;
 use crate::build::{HTTP_PORT_NAME, Kind};
 use crate::observe::model_pod::UNREADY_AFTER_MILLIS;
@@ -79,7 +79,7 @@ async fn uploads(
     index: i32,
 ) -> GroupArchive {
     let report = match master_address(parts, observed, index) {
-        Ok(address) => Report::of(twice(|| admin.archive_status(&address)).await),
+        Ok(address) => Report::of(check(admin, &address, || admin.archive_status(&address)).await),
         Err(why) => Report::Silent(why.into()),
     };
     let name = parts.build().names().broker_name(index);

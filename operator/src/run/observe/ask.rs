@@ -55,7 +55,9 @@ pub(crate) async fn name_servers(
     futures::stream::iter(asked)
         .map(|ask| async move {
             let view = match &ask.address {
-                Ok(address) => answer(twice(|| name_server(admin, address, cluster)).await),
+                Ok(address) => {
+                    answer(check(admin, address, || name_server(admin, address, cluster)).await)
+                }
                 Err(reason) => Answer::Unknown(reason.clone()),
             };
             (ask.name, view)
@@ -117,7 +119,9 @@ pub(crate) async fn controllers(
     let beliefs: BTreeMap<_, _> = futures::stream::iter(asked)
         .map(|(ordinal, address)| async move {
             let view = match &address {
-                Ok(address) => answer(twice(|| admin.controller_belief(address)).await),
+                Ok(address) => {
+                    answer(check(admin, address, || admin.controller_belief(address)).await)
+                }
                 Err(reason) => Answer::Unknown(reason.clone()),
             };
             (ordinal, view)
@@ -182,9 +186,12 @@ pub(crate) async fn brokers(
     futures::stream::iter(asked)
         .map(|ask| async move {
             let broker = match &ask.address {
-                Ok(address) => {
-                    answer(twice(|| broker(admin, cluster, placed, address, &ask)).await)
-                }
+                Ok(address) => answer(
+                    check(admin, address, || {
+                        broker(admin, cluster, placed, address, &ask)
+                    })
+                    .await,
+                ),
                 Err(reason) => Answer::Unknown(reason.clone()),
             };
             BrokerSaid {
@@ -196,6 +203,15 @@ pub(crate) async fn brokers(
         .buffer_unordered(AT_ONCE)
         .collect()
         .await
+}
+
+/// Reads one server's state. A server that was silent before does not hold up every reconcile for two deadlines.
+pub(super) async fn check<T, F: Future<Output = Result<T, AskError>>>(
+    admin: &AdminClient,
+    address: &str,
+    ask: impl Fn() -> F,
+) -> Result<T, AskError> {
+    admin.asker().check(address, Box::pin(twice(ask))).await
 }
 
 /// Asks once more when no answer came; what was answered, be it a refusal, stands.
@@ -297,6 +313,24 @@ mod tests {
         let mut behind = config("10.0.0.1");
         behind.insert("advertisedPort".to_owned(), "30200".to_owned());
         assert_eq!(registered(&behind), "10.0.0.1:30200");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_frozen_server_holds_up_only_the_first_reconcile_for_its_deadlines() {
+        let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = frozen.local_addr().unwrap().to_string();
+        let admin =
+            crate::run::runtime::admin::client(&[], None, rmq_net::dial::AddressMap::default());
+        let ask = NameServerToAsk {
+            name: "a".to_owned(),
+            address: Ok(address),
+        };
+        for seconds in [6, 1, 1] {
+            let start = tokio::time::Instant::now();
+            let views = name_servers(&admin, "c", vec![ask.clone()]).await;
+            assert!(views["a"].known().is_none());
+            assert_eq!(start.elapsed().as_secs(), seconds);
+        }
     }
 
     #[tokio::test]

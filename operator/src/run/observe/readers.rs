@@ -6,7 +6,7 @@
 //! **Invariant:** an old answer counts only for a group that already had every topic which the two share. A
 //! consumer that began to read later has then left its offsets on that group as well.
 
-use super::ask::{BrokerToAsk, twice};
+use super::ask::{BrokerToAsk, check};
 use crate::observe::GroupSeen;
 use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::key;
@@ -150,7 +150,7 @@ fn names(groups: &BTreeMap<i32, GroupSeen>) -> Names {
 
 async fn ask(admin: &AdminClient, address: Option<String>) -> Result<Readers, String> {
     let address = address.ok_or("no member that is in sync responds")?;
-    let lags = twice(|| admin.topic_lags_at(&address)).await;
+    let lags = check(admin, &address, || admin.topic_lags_at(&address)).await;
     let lags: TopicLags = lags.map_err(|error| error.to_string())?;
     let mut readers = Readers::new();
     // What the system reads on one broker says nothing of another.

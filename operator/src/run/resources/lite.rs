@@ -88,7 +88,8 @@ pub(crate) async fn count(
 ) -> Option<i64> {
     let mut sum = 0_i64;
     for address in addresses {
-        let parent = admin.lite_parent_at(address, topic).await.ok()?;
+        let read = Box::pin(admin.lite_parent_at(address, topic));
+        let parent = admin.asker().check(address, read).await.ok()?;
         sum = sum.saturating_add(parent.lite_topics);
     }
     Some(rounded(sum))

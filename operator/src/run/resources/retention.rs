@@ -156,7 +156,8 @@ pub(crate) async fn stored(
 ) -> Option<StoredStatus> {
     let mut reports = Vec::new();
     for address in addresses {
-        reports.push(admin.retention_at(address, Some(topic)).await.ok()?);
+        let read = Box::pin(admin.retention_at(address, Some(topic)));
+        reports.push(admin.asker().check(address, read).await.ok()?);
     }
     let sum = RetentionSummary::by_topic(&reports).remove(topic.as_str())?;
     Some(StoredStatus {

@@ -130,18 +130,23 @@ fn main() -> ExitCode {
         Command::Crd(args) => crd::run(&args),
         Command::Completions(args) => completions::run(&args),
     };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            if let Some(found) = error.downcast_ref::<rmq_config::Problems>() {
-                role::print_warnings(&found.warnings);
-                say!("error: {found}");
-            } else {
-                say!("error: {}", one_line(&error));
-            }
-            ExitCode::FAILURE
-        }
-    }
+    let failure = result.err().map(|error| failure_text(&error));
+    observe::finish_log(failure.as_deref());
+    failure.map_or(ExitCode::SUCCESS, |_| ExitCode::FAILURE)
+}
+
+/// The error, after the warnings about the configuration if that is what failed.
+fn failure_text(error: &anyhow::Error) -> String {
+    let Some(found) = error.downcast_ref::<rmq_config::Problems>() else {
+        return format!("error: {}", one_line(error));
+    };
+    let mut lines: Vec<_> = found
+        .warnings
+        .iter()
+        .map(|it| format!("warning: {it}"))
+        .collect();
+    lines.push(format!("error: {found}"));
+    lines.join("\n")
 }
 
 /// Keeps anybody from judging the speed of an unoptimised build.

@@ -5,11 +5,12 @@
 
 mod http;
 mod log;
+mod log_queue;
 mod page;
 mod process;
 
 pub(crate) use http::Observer;
-pub(crate) use log::{LogFormat, init as init_log};
+pub(crate) use log::{LogFormat, finish as finish_log, init as init_log};
 
 use rmq_protocol::body::RestoreStatus;
 

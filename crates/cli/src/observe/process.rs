@@ -4,7 +4,7 @@
 
 use rmq_metrics::{Page, gauge};
 
-/// Adds the build, memory, CPU time, threads and open files. `role` is a label.
+/// Adds the build, dropped log lines, memory, CPU time, threads and open files. `role` is a label.
 pub(crate) fn metrics(role: &str, out: &mut String) {
     let mut page = Page::new(out);
     let about = gauge(
@@ -18,6 +18,7 @@ pub(crate) fn metrics(role: &str, out: &mut String) {
         ("commit", rmq_types::build::commit().unwrap_or_default()),
     ];
     page.series(about, &labels, 1);
+    super::log::metrics(&mut page);
     if let Some(usage) = status() {
         page.gauge(
             "process_resident_memory_bytes",

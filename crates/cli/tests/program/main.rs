@@ -5,6 +5,7 @@ mod admin_access;
 mod admin_verbs;
 mod archive;
 mod bench;
+mod blocked_log;
 mod bounds;
 mod cluster;
 mod config_files;

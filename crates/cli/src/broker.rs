@@ -263,6 +263,10 @@ impl HealthSource for Health {
         self.broker.recovery()
     }
 
+    fn vital_metrics(&self, out: &mut String) {
+        out.push_str(&self.broker.vital_metrics_text());
+    }
+
     fn metrics(&self, out: &mut String) {
         out.push_str(&self.broker.metrics_text());
         if let Some(proxy) = &self.proxy {

@@ -5,6 +5,7 @@
 //! beside the role, so that a start that takes long, or a hung role, can be seen.
 
 use super::page::{self, Part};
+use super::scrape::Scraper;
 use super::{HealthSource, Starting};
 use anyhow::Context as _;
 use axum::extract::State;
@@ -23,12 +24,15 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 const DEADLINE: Duration = Duration::from_secs(5);
+/// Leaves time to respond with the vital metrics.
+const SCRAPE_DEADLINE: Duration = Duration::from_secs(4);
 
 struct Shared {
     role: &'static str,
     starting: Starting,
     source: OnceLock<Arc<dyn HealthSource>>,
     stopping: AtomicBool,
+    scraper: Scraper,
     tls: Tls,
 }
 
@@ -74,6 +78,7 @@ impl Observer {
             starting,
             source: OnceLock::new(),
             stopping: AtomicBool::new(false),
+            scraper: Scraper::default(),
             tls,
         });
         let mut tasks = JoinSet::new();
@@ -121,6 +126,9 @@ async fn respond(
         }
         "/metrics" => {
             let mut text = page::metrics(shared.role, part);
+            if let Some(source) = shared.source.get() {
+                text += &shared.scraper.scrape(source, SCRAPE_DEADLINE).await;
+            }
             shared.starting.metrics(&mut text);
             shared.tls.write_metrics(&mut text);
             (StatusCode::OK, text)

@@ -8,6 +8,7 @@ mod log;
 mod log_queue;
 mod page;
 mod process;
+mod scrape;
 
 pub(crate) use http::Observer;
 pub(crate) use log::{LogFormat, finish as finish_log, init as init_log};
@@ -59,4 +60,7 @@ pub(crate) trait HealthSource: Send + Sync + 'static {
     }
     /// Appends its metrics in the Prometheus text form.
     fn metrics(&self, out: &mut String);
+
+    /// Adds those of its metrics that wait for nothing, when [`Self::metrics`] has not returned in time.
+    fn vital_metrics(&self, _out: &mut String) {}
 }

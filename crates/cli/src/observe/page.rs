@@ -114,14 +114,12 @@ fn verdict(result: Result<(), String>) -> (StatusCode, String) {
     }
 }
 
+/// The metrics that every role has.
 pub(super) fn metrics(role: &str, part: Part<'_>) -> String {
     let mut out = String::new();
     process::metrics(role, &mut out);
     let about = gauge("rocketmq_ready", "1 if `/readyz` succeeds, otherwise 0.");
     Page::new(&mut out).series(about, &[("role", role)], ready(part).is_ok());
-    if let Part::Running(source) | Part::Stopping(source) = part {
-        source.metrics(&mut out);
-    }
     out
 }
 
@@ -138,9 +136,7 @@ mod tests {
         fn ready(&self) -> Result<(), String> {
             self.0.clone()
         }
-        fn metrics(&self, out: &mut String) {
-            out.push_str("fake 1\n");
-        }
+        fn metrics(&self, _: &mut String) {}
     }
 
     fn get(path: &str, part: Part<'_>) -> String {
@@ -190,9 +186,9 @@ mod tests {
     }
 
     #[test]
-    fn metrics_hold_the_figures_of_the_part_and_of_the_process() {
+    fn the_metrics_show_whether_the_part_is_ready() {
         let text = metrics("test", Part::Running(&Fake(Ok(()))));
-        assert!(text.contains("\nfake 1\n") && text.contains("rocketmq_ready{role=\"test\"} 1\n"));
+        assert!(text.contains("rocketmq_ready{role=\"test\"} 1\n"));
         let text = metrics("test", Part::Starting("starting"));
         assert!(text.contains("rocketmq_ready{role=\"test\"} 0\n"));
     }

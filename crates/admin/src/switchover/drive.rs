@@ -33,6 +33,8 @@ const FENCE_MILLIS: u32 = 10_000;
 const ASK_EVERY: Duration = Duration::from_millis(3);
 /// Between two comparisons of whole tables, or surveys of the group.
 const COMPARE_EVERY: Duration = Duration::from_millis(100);
+/// Between two checks whether a member that has not responded hangs.
+const HANG_CHECK_EVERY: Duration = Duration::from_millis(500);
 
 impl AdminClient {
     /// Moves the master of a group to the broker with the id `to`, or to the best one.
@@ -110,8 +112,12 @@ impl AdminClient {
             .ok_or_else(|| format!("the controllers have no broker group {group}"))?;
         let members = in_parallel(members(&info), |mut member| async move {
             if member.alive && !member.is_hung() {
-                let (epochs, runtime) =
-                    tokio::join!(self.epochs(&member.addr), self.runtime(&member.addr));
+                let addr = &member.addr;
+                let both = Box::pin(async { tokio::join!(self.epochs(addr), self.runtime(addr)) });
+                let Some((epochs, runtime)) = unless_hung(controllers, group, addr, both).await
+                else {
+                    return Ok(member);
+                };
                 // Only the member can say what it is: the controllers report a Java broker's log too.
                 member.logs_tables = runtime.is_ok_and(|it| it.rmq_version.is_some());
                 match epochs {
@@ -186,6 +192,33 @@ impl AdminClient {
     }
 }
 
+/// Gives up a request to the member at `addr` once the controllers report that it hangs.
+async fn unless_hung<T>(
+    controllers: &Controllers,
+    group: &BrokerName,
+    addr: &str,
+    request: impl Future<Output = T>,
+) -> Option<T> {
+    let hang = Box::pin(async {
+        loop {
+            sleep(HANG_CHECK_EVERY).await;
+            let groups = controllers.groups(std::slice::from_ref(group)).await;
+            let all = groups.unwrap_or_default().get(group.as_str()).map(members);
+            if all
+                .unwrap_or_default()
+                .iter()
+                .any(|it| it.addr == addr && it.is_hung())
+            {
+                return;
+            }
+        }
+    });
+    tokio::select! {
+        response = request => Some(response),
+        () = hang => None,
+    }
+}
+
 fn has_hung_master(info: &ReplicasInfo) -> bool {
     let mut members = members(info).into_iter();
     members.any(|it| Some(it.id) == info.master_broker_id && it.is_hung())
@@ -247,8 +280,7 @@ impl Driver<'_> {
             }
             Action::Fence { addr, epoch } => {
                 let fence = self.fence(*epoch, FENCE_MILLIS);
-                let fenced = admin.fence_writes(addr, &fence).await;
-                Event::Fenced(fenced.map_err(Cause::from))
+                Event::Fenced(self.set_fence(addr, &fence).await)
             }
             Action::AskEnd { addr } => {
                 let epochs = admin.epochs(addr).await;
@@ -285,7 +317,7 @@ impl Driver<'_> {
             Action::AskRoutes { addr } => Event::Routed(admin.lacking(group, addr).await),
             Action::Lift { addr, epoch } => {
                 // What is not lifted ends by itself.
-                let _ = admin.fence_writes(addr, &self.fence(*epoch, 0)).await;
+                let _ = self.set_fence(addr, &self.fence(*epoch, 0)).await;
                 Event::Lifted
             }
         }
@@ -310,6 +342,12 @@ impl Driver<'_> {
         groups.retain(|name, group| !system::is_system_group(name) && has.get(name) != Some(group));
         uncopied.extend(groups.keys().map(|name| format!("group {name}")));
         Ok(uncopied)
+    }
+
+    async fn set_fence(&self, addr: &str, fence: &Fence) -> Result<i64, Cause> {
+        let request = Box::pin(self.admin.fence_writes(addr, fence));
+        let fenced = unless_hung(self.controllers, self.group, addr, request).await;
+        Ok(fenced.ok_or_else(|| format!("the volume of {addr} hangs"))??)
     }
 
     fn fence(&self, epoch: i32, millis: u32) -> Fence {

@@ -519,6 +519,11 @@ impl rmq_types::Clock for Stall {
         }
         rmq_types::SystemClock.now()
     }
+
+    /// The default would stall the append a second time.
+    fn monotonic(&self) -> rmq_types::Moment {
+        rmq_types::Moment::default()
+    }
 }
 
 #[test]

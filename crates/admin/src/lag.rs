@@ -48,7 +48,10 @@ pub type TopicLags = BTreeMap<String, BTreeMap<String, i64>>;
 impl AdminClient {
     /// How far every group is on each broker of `scope` (code 317).
     pub async fn group_lags(&self, scope: &Scope) -> Result<Answers<GroupLags>, TargetError> {
-        let work = |addr: String| async move { self.group_lags_at(&addr).await };
+        let work = |addr: String| async move {
+            let read = Box::pin(self.group_lags_at(&addr));
+            self.asker().check(&addr, read).await
+        };
         self.ask_scope(scope, work).await
     }
 

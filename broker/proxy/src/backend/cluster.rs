@@ -5,6 +5,7 @@
 //! Nothing here knows gRPC but the codes of refusals.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ use rmq_protocol::remoting::{Command, request_code, response_code};
 use tokio::sync::watch;
 
 use super::cache::Cache;
-use super::{Peer, Upstream};
+use super::{Peer, Upstream, watched};
 use crate::proto::v2::Code;
 use crate::rules::kind::{ATTRIBUTE, TopicKind};
 use crate::rules::refusal::Refusal;
@@ -130,7 +131,8 @@ impl Cluster {
         addr: &str,
         cmd: Command,
     ) -> Result<Command, Refusal> {
-        let answer = self.exchange(addr, cmd, REQUEST_TIMEOUT).await;
+        let call = pin!(self.exchange(addr, cmd, REQUEST_TIMEOUT));
+        let answer = watched(call, || self.doubt_route(topic)).await;
         self.heard(topic, &answer);
         succeeded(answer)
     }
@@ -275,14 +277,14 @@ impl Cluster {
         route: Arc<Route>,
     ) -> Result<TopicKind, Refusal> {
         let header = TopicHeader {
-            topic: topic.into(),
+            topic: topic.as_str().into(),
         };
         let mut last = Refusal::internal("no broker group of the topic has a master; try again");
         let cmd = request(request_code::GET_TOPIC_CONFIG, &header);
         let masters: Vec<_> = route.masters().map(|(_, addr)| addr).collect();
         let mut round = self
             .asker
-            .in_turn(masters, |addr| self.ask(addr, cmd.clone()));
+            .in_turn(masters, |addr| self.ask_of(&topic, addr, cmd.clone()));
         while let Some((_, outcome)) = round.next().await {
             match outcome {
                 Ok(answer) => {

@@ -160,7 +160,7 @@ impl Tunnel {
         } else {
             // These need no subscription, and would lose their order if they waited for it.
             watched(self.line.call(&addr, request, within), || {
-                cluster.doubt_route(&topic)
+                cluster.doubt_route(&topic);
             })
             .await
         };

@@ -202,7 +202,9 @@ async fn idle_clients_of_both_protocols_are_registered_with_a_new_master() {
     let _member = Member::join(&mut stage.client, "grpc", consumer()).await;
     stage.fake.until(|state| state.beats.len() == 2).await;
     stage.fake.set(fail_over);
+    // The first send fails at the lookup of its topic's type, which reveals the change.
     code(stage, vec![message("t", "id")]).await;
+    assert_eq!(code(stage, vec![message("t", "id")]).await, Code::Ok);
     for client in ["c", "grpc"] {
         let is_known = |state: &State| {
             state

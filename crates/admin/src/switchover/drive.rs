@@ -19,7 +19,7 @@ use super::{
     machine::{Action, Election, Event, Switchover},
 };
 use crate::{
-    AdminClient, AdminOptions, AskError, Cause, Controllers, Elect, Fence,
+    AdminClient, AskError, Cause, Controllers, Elect, Fence,
     answers::in_parallel,
     client::{refused, request},
     decided::master_changes,
@@ -144,24 +144,28 @@ impl AdminClient {
 
     /// NameServers that answer and have another master of the group, or none.
     async fn lacking(&self, group: &BrokerName, master: &str) -> Vec<String> {
-        let answers = in_parallel(self.name_servers().to_vec(), |addr| {
-            let options = AdminOptions {
-                timeout: self.options.timeout.min(Duration::from_secs(2)),
-                ..self.options.clone()
-            };
-            let admin = Self::new(std::slice::from_ref(&addr), options);
-            async move { (admin.cluster_info().await, addr) }
-        })
-        .await;
+        let mut round = self
+            .asker()
+            .at_once(self.name_servers(), |addr| self.cluster_info_at(addr));
         let lacks = |info: &rmq_protocol::body::ClusterInfo| {
             let data = info.broker_addr_table.get(group.as_str());
             data.and_then(|data| data.broker_addrs.get(&0))
                 .is_none_or(|known| known != master)
         };
-        let lacking = answers
-            .into_iter()
-            .filter(|(answer, _)| answer.as_ref().is_ok_and(|(_, info)| lacks(info)));
-        lacking.map(|(_, addr)| addr).collect()
+        let mut lacking = Vec::new();
+        let read = async {
+            while let Some((addr, outcome)) = round.next().await {
+                let Ok(info) = outcome else { continue };
+                round.have_enough();
+                if lacks(&info) {
+                    lacking.push(addr.to_owned());
+                }
+            }
+        };
+        // A switchover goes on without NameServers.
+        let _ = tokio::time::timeout(Duration::from_secs(2), read).await;
+        lacking.sort();
+        lacking
     }
 
     /// Sends one small message to the broker's own topic, which nobody reads.

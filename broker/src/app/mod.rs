@@ -90,12 +90,12 @@ impl Broker {
         check(&mut settings)?;
         let tls = rmq_net::tls::Tls::open(&settings.tls)?;
         restoring::before_start(&settings, &tls, &clock, &starting).await?;
-        let io = IoThreads::start(io_threads(&settings), "broker-io").map_err(|source| {
-            StartError::Io {
+        let io = IoThreads::start(io_threads(&settings), "broker-io")
+            .and_then(|io| io.with_spare("broker-spare"))
+            .map_err(|source| StartError::Io {
                 action: "start the I/O threads".into(),
                 source,
-            }
-        })?;
+            })?;
         // Held until the listeners are bound: nobody takes the port while the log is read.
         let reservation = Reservation::take(wanted_address(&settings)?)?;
         let reserved = reservation.addr();

@@ -102,6 +102,10 @@ impl Service for Port {
         }
     }
 
+    fn is_blocked(&self) -> bool {
+        self.server.get().is_some_and(Server::is_blocked)
+    }
+
     fn gathers(&self, code: i32) -> bool {
         self.server.get().is_some_and(|server| server.gathers(code))
     }

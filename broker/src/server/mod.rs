@@ -225,6 +225,11 @@ impl Service for Server {
         }
     }
 
+    fn is_blocked(&self) -> bool {
+        let shared = &self.features.shared;
+        shared.is_append_overdue(&shared.settings.get())
+    }
+
     fn gathers(&self, code: i32) -> bool {
         is_send(code)
     }

@@ -338,6 +338,28 @@ fn volume_wait(metrics: &str) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_that_reconnects_is_answered_while_the_only_io_thread_hangs_in_an_append() {
+    let disk = Arc::new(StalledDisk::default());
+    let settings = "serverSelectorThreads=1";
+    let broker = TestBroker::start_on(Some(Arc::<StalledDisk>::clone(&disk)), settings).await;
+    broker.topic("T", 1).await;
+    let release = disk.stall();
+    let meanwhile = async {
+        soon(disk.reached.notified()).await;
+        broker.let_pass(Duration::from_mins(1));
+        let client = rmq_net::Client::new(rmq_net::ClientOptions::default());
+        let send = Command::request(code::SEND_MESSAGE_V2)
+            .with_header(&send_header(("T", 0)))
+            .with_body("refused");
+        let response = soon(client.call(broker.address(), send, Duration::from_hours(1))).await;
+        drop(release);
+        response.unwrap()
+    };
+    let (_, busy) = tokio::join!(broker.send_to(("T", 0), "stalled", &[]), meanwhile);
+    refused(&busy, response_code::SYSTEM_BUSY, "[REJECTREQUEST]");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_append_that_hangs_ends_readiness_and_minutes_later_liveness_until_it_is_over() {
     let disk = Arc::new(StalledDisk::default());
     let broker = TestBroker::start_on(Some(Arc::<StalledDisk>::clone(&disk)), "").await;

@@ -28,6 +28,7 @@ pub(crate) struct Seat {
 #[derive(Debug)]
 pub struct IoThreads {
     seats: Vec<Seat>,
+    pub(crate) spare: Option<Seat>,
     stops: Vec<oneshot::Sender<()>>,
     workers: Vec<JoinHandle<()>>,
     next: AtomicUsize,
@@ -45,39 +46,51 @@ impl IoThreads {
         }
         let mut threads = Self {
             seats: Vec::new(),
+            spare: None,
             stops: Vec::new(),
             workers: Vec::new(),
             next: AtomicUsize::new(0),
         };
         for index in 0..count {
-            let runtime = Builder::new_current_thread()
-                .enable_all()
-                .event_interval(EVENT_INTERVAL)
-                .build()?;
-            // It ends with the runtime.
-            runtime.spawn(share::usher());
-            let mailbox = Arc::new(Mailbox::default());
-            let handle = runtime.handle().clone();
-            threads.seats.push(Seat {
-                handle,
-                mailbox: Arc::clone(&mailbox),
-            });
-            let (stop, stopped) = oneshot::channel::<()>();
-            let thread = thread::Builder::new()
-                .name(format!("{name}-{index}"))
-                .spawn(move || {
-                    runtime.block_on(async {
-                        tokio::select! {
-                            // Both a signal and a dropped sender mean the end.
-                            _ = stopped => {}
-                            () = mailbox.deliver() => {}
-                        }
-                    });
-                })?;
-            threads.stops.push(stop);
-            threads.workers.push(thread);
+            let seat = threads.spawn(format!("{name}-{index}"))?;
+            threads.seats.push(seat);
         }
         Ok(threads)
+    }
+
+    /// Adds a thread that accepts connections for the others, and serves those that arrive while
+    /// [`Service::is_blocked`](crate::Service::is_blocked).
+    pub fn with_spare(mut self, name: &str) -> io::Result<Self> {
+        self.spare = Some(self.spawn(name.to_owned())?);
+        Ok(self)
+    }
+
+    fn spawn(&mut self, name: String) -> io::Result<Seat> {
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .event_interval(EVENT_INTERVAL)
+            .build()?;
+        // It ends with the runtime.
+        runtime.spawn(share::usher());
+        let mailbox = Arc::new(Mailbox::default());
+        let handle = runtime.handle().clone();
+        let seat = Seat {
+            handle,
+            mailbox: Arc::clone(&mailbox),
+        };
+        let (stop, stopped) = oneshot::channel::<()>();
+        let thread = thread::Builder::new().name(name).spawn(move || {
+            runtime.block_on(async {
+                tokio::select! {
+                    // Both a signal and a dropped sender mean the end.
+                    _ = stopped => {}
+                    () = mailbox.deliver() => {}
+                }
+            });
+        })?;
+        self.stops.push(stop);
+        self.workers.push(thread);
+        Ok(seat)
     }
 
     /// The runtime of each thread, for work that must take turns with its connections.

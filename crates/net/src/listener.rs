@@ -131,11 +131,11 @@ impl Listener {
         };
         let endpoint = Arc::new(Endpoint::new(limits, options.serializer, service));
         let seats = io.seats_in_turn();
-        let Some(first) = seats.first().cloned() else {
+        let Some(home) = io.spare.as_ref().or(seats.first()).cloned() else {
             return Err(BindError::NoThreads { addr: wanted });
         };
         let listener = {
-            let _entered = first.handle.enter();
+            let _entered = home.handle.enter();
             TcpListener::from_std(socket).map_err(failed)?
         };
         let (phase, phases) = watch::channel(Phase::Open);
@@ -144,13 +144,14 @@ impl Listener {
             tls: options.tls.acceptor(Protocol::Remoting),
             options,
             seats,
+            spare: io.spare.clone(),
             next: 0,
             tasks: JoinSet::new(),
             unidentified: JoinSet::new(),
             phases,
         };
         // This task is aborted on drop and awaited in `shutdown`.
-        let task = first.handle.spawn(acceptor.run(listener));
+        let task = home.handle.spawn(acceptor.run(listener));
         Ok(Self {
             addr,
             endpoint,
@@ -211,6 +212,7 @@ struct Acceptor {
     endpoint: Arc<Endpoint>,
     options: ListenOptions,
     seats: Vec<Seat>,
+    spare: Option<Seat>,
     next: usize,
     tasks: JoinSet<()>,
     /// New connections whose PROXY header or TLS handshake is being read.
@@ -279,7 +281,10 @@ impl Acceptor {
     fn hand_over(&mut self, stream: TcpStream, mut client: SocketAddr) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let stream = stream.into_std()?;
-        let Some(seat) = self.seats.get(self.next % self.seats.len().max(1)).cloned() else {
+        let in_turn = self.seats.get(self.next % self.seats.len().max(1));
+        let spare = self.spare.as_ref();
+        let spare = spare.filter(|_| self.endpoint.service.is_blocked());
+        let Some(seat) = spare.or(in_turn).cloned() else {
             return Ok(());
         };
         self.next = self.next.wrapping_add(1);

@@ -57,6 +57,12 @@ pub trait Service: Send + Sync + 'static {
         }
     }
 
+    /// Whether one of the I/O threads may be blocked in this service. New connections then go to the
+    /// [spare thread](crate::IoThreads::with_spare), so a client that times out and reconnects is served.
+    fn is_blocked(&self) -> bool {
+        false
+    }
+
     /// Whether requests of this code are cheaper together: short ones that come alone on connections of one
     /// thread at the same time then go to [`Self::serve_gathered`]. None waits for another to come.
     fn gathers(&self, _code: i32) -> bool {

@@ -134,7 +134,7 @@ impl Group<'_> {
                 Next::Publish => {
                     writer
                         .publish(storage, self.policy, AgreedTime::assumed(now))
-                        .await?
+                        .await?;
                 }
                 Next::Delete => writer.delete_garbage(storage).await.map(drop)?,
                 Next::Continue | Next::Copy => {}

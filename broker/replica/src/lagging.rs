@@ -121,7 +121,7 @@ impl Master {
             && Duration::from_millis(now.since(lagged_at)) < PROBATION.after(earlier)
     }
 
-    /// The members that are behind, if they stay because the set would otherwise be too small.
+    /// The members that are behind, if the set would be too small without them.
     pub(crate) fn kept(&self) -> BTreeSet<BrokerId> {
         // Every acknowledgement comes through here.
         if self.lags.behind.is_empty() {

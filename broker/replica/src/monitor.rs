@@ -30,6 +30,8 @@ const STARVED_MILLIS: u64 = 100;
 const PAUSE_MILLIS_MAX: u64 = 1000;
 /// The average is taken over at least so many timers, because a process has few after its start or a long pause.
 const TIMERS_MIN: u64 = 20;
+/// A process has recovered once so many timers in a row were on time.
+const TIMERS_TO_RECOVER: usize = 8;
 
 /// What the shell sees at one moment. Times are in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,8 +62,13 @@ impl Window {
         self.0.extend(value.map(|value| (now, value)));
     }
 
-    fn values(&self) -> impl Iterator<Item = u64> {
+    fn values(&self) -> impl DoubleEndedIterator<Item = u64> {
         self.0.iter().map(|(_, value)| *value)
+    }
+
+    /// It caps a typical value, so that a master is not replaced for slowness that has ended.
+    fn largest_of_last(&self, count: usize) -> u64 {
+        self.values().rev().take(count).max().unwrap_or(0)
     }
 }
 
@@ -71,6 +78,8 @@ pub struct Monitor {
     sync_flush: bool,
     latest: Sample,
     flushes: Window,
+    /// When the last flush was seen to have finished.
+    flushed_at: Option<Moment>,
     pauses: Window,
     unregistered_since: Option<Moment>,
 }
@@ -91,6 +100,7 @@ impl Monitor {
         let pause = sample.late.min(PAUSE_MILLIS_MAX);
         let since = self.unregistered_since.unwrap_or(now);
         self.flushes.advance(now, finished);
+        self.flushed_at = finished.map(|_| now).or(self.flushed_at);
         self.pauses.advance(now, Some(pause));
         self.unregistered_since = sample.is_unregistered.then_some(since);
         // The time for which the whole process stood still says nothing about its volume.
@@ -148,12 +158,14 @@ impl Monitor {
             return 0;
         }
         durations.sort_unstable();
-        durations[(durations.len() - 1) / 2]
+        let median = durations[(durations.len() - 1) / 2];
+        median.min(self.flushes.largest_of_last(FLUSHES_MIN))
     }
 
     fn typical_pause(&self) -> u64 {
         let timers = self.pauses.0.len() as u64;
-        self.pauses.values().sum::<u64>() / timers.max(TIMERS_MIN)
+        let mean = self.pauses.values().sum::<u64>() / timers.max(TIMERS_MIN);
+        mean.min(self.pauses.largest_of_last(TIMERS_TO_RECOVER))
     }
 
     /// What a heartbeat says. The shell adds whether a slow master may be moved.
@@ -181,8 +193,12 @@ impl Monitor {
             .into_iter()
             .find(|(_, millis, limit)| millis >= limit)
             .map(|(kind, millis, _)| Impairment { kind, millis });
+        let last_flush = self.latest.last_flush;
+        let flush_age = self.flushed_at.map(|at| now.since(at) + last_flush);
         HealthReport {
-            delay_millis: flush.max(pause).max(self.volume_wait()),
+            delay_millis: flush.max(last_flush).max(pause).max(self.volume_wait()),
+            flush_age_millis: flush_age.unwrap_or(u64::MAX),
+            blocks_sends: self.blocks_sends(),
             impairment,
             lagging: master.map_or_else(Subset::default, Master::lagging),
             min_in_sync: master.map_or(0, |master| master.options.min_in_sync as u32),

@@ -5,7 +5,7 @@
 //! leaving loses nothing are proposed to leave, only replicas that hold all that is acknowledged to
 //! join, and nothing is proposed without a controller's lease.
 
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use rmq_types::{BrokerId, MasterEpoch, Moment, SyncStateSetEpoch};
 
@@ -191,11 +191,7 @@ impl Master {
             }
         }
         self.review_lags(now);
-        // The replicas of a stalled master fall behind through no fault of theirs, and one of them must take over.
-        let may_change = self.epoch_stored
-            && !self.lags.is_stalled
-            && !self.is_deposed()
-            && self.lease.holds(now);
+        let may_change = self.epoch_stored && !self.is_deposed() && self.lease.holds(now);
         if !may_change || now < self.change.quiet_until {
             return actions;
         }
@@ -239,23 +235,33 @@ impl Master {
     /// The set as it should be now.
     fn wanted(&self, now: Moment) -> BTreeSet<BrokerId> {
         let current = &self.change.current;
-        let kept = self.kept();
-        let stays = |id: &BrokerId| *id == self.me || !(self.leaves(now, *id) || kept.contains(id));
-        let mut wanted: BTreeSet<BrokerId> = current.iter().copied().filter(stays).collect();
-        if wanted.len() < current.len() && !self.loses_nothing(&wanted) {
-            wanted.clone_from(current);
-        }
         let joins = self.followers.iter().filter(|(id, follower)| {
             !current.contains(*id)
                 && self.registered.contains(*id)
                 && self.joins(now, follower)
                 && !self.is_on_probation(now, follower)
         });
-        wanted.extend(joins.map(|(id, _)| *id));
-        if !kept.is_empty() && wanted.len() < self.options.min_in_sync {
-            return current.clone();
-        }
-        wanted
+        let joining: BTreeSet<BrokerId> = joins.map(|(id, _)| *id).collect();
+        let staying = self.staying(now, joining.len());
+        // The replicas of a stalled master fall behind through no fault of theirs, and one of them must take over.
+        let may_shrink = !self.lags.is_stalled && self.loses_nothing(&staying);
+        &joining | if may_shrink { &staying } else { current }
+    }
+
+    /// The members that keep up, and the furthest of the others up to the minimum. In a larger set, an election
+    /// would need more of those that may never return.
+    fn staying(&self, now: Moment, joining: usize) -> BTreeSet<BrokerId> {
+        let mut behind = Vec::from_iter(self.kept());
+        let keeps_up =
+            |id: &BrokerId| *id == self.me || !(self.leaves(now, *id) || behind.contains(id));
+        let mut staying: BTreeSet<BrokerId> = self.set().iter().copied().filter(keeps_up).collect();
+        let missing = self
+            .options
+            .min_in_sync
+            .saturating_sub(staying.len() + joining);
+        behind.sort_by_key(|id| Reverse(self.position(*id)));
+        staying.extend(behind.into_iter().take(missing));
+        staying
     }
 
     pub(crate) fn leaves(&self, now: Moment, id: BrokerId) -> bool {

@@ -19,6 +19,10 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
         replication.refuse_hopeless(&shared);
         let impairment = replication.health().impairment;
         let kind = impairment.map(|impairment| impairment.kind);
+        if kind == Some(ImpairmentKind::HungVolume) {
+            // The replication thread may hang in a write, and only a replica that has joined the set can take over.
+            super::run::lead(&replication);
+        }
         if std::mem::replace(&mut reported, kind) == kind {
             continue;
         }

@@ -139,7 +139,7 @@ impl Pace {
 }
 
 /// What is due as master.
-fn lead(replication: &Replication) {
+pub(super) fn lead(replication: &Replication) {
     let due = replication.with_master(|master, now| (master.epoch(), master.tick(now)));
     let Some((master_epoch, actions)) = due else {
         return;

@@ -122,7 +122,14 @@ pub(crate) fn probe(core: &Core, write: bool) {
     core.health.note(Source::Folder, &usable);
     // Appends to a mapped file that was deleted would succeed, and be gone after a restart.
     core.set_refusal(UNUSABLE, usable.is_err());
-    if usable.is_err() || !(write || core.health.any.load(Ordering::Acquire)) {
+    if write || core.health.any.load(Ordering::Acquire) {
+        probe_write(core);
+    }
+}
+
+/// Forces a write to the disk, unless the folder may no longer be this store's.
+pub(crate) fn probe_write(core: &Core) {
+    if core.refuses(SHUT_DOWN | UNUSABLE) {
         return;
     }
     let written = core.flush_timer.time(|| write_marker(core));

@@ -51,8 +51,8 @@ const INDEX_BYTES: u64 = 512 * 1024;
 pub(crate) const REST: Duration = Duration::from_secs(1);
 /// Checksums are written this many times between two rounds of queue writes.
 const CHECKSUM_STEPS: u32 = 100;
-/// Every so many probes of the folder force a write to the disk.
-const PROBE_WRITES_EVERY: u64 = 5;
+/// Between two probes that force a write to the disk.
+const PROBE_PAUSE: Duration = Duration::from_secs(5);
 /// A record counts as recently appended for at least this long, and at most twice as long.
 const FRESH_FOR: Duration = Duration::from_mins(3);
 
@@ -132,6 +132,7 @@ impl Threads {
         threads.spawn("store-flush", core, flush_loop)?;
         threads.spawn("store-prepare", core, prepare::run)?;
         threads.spawn("store-upkeep", core, upkeep_loop)?;
+        threads.spawn("store-probe", core, probe_loop)?;
         threads.spawn("store-checksums", core, checksum_loop)?;
         threads.spawn("store-light", core, light::rebuild_loop)?;
         if core.options.index_enabled {
@@ -226,12 +227,12 @@ fn upkeep_loop(core: &Core, stop: &Stop) {
     let mut last_round = Instant::now();
     let mut pause = core.options.queue_flush_interval;
     let (mut ticks, mut indexed) = (0u64, 0);
-    let mut last_probe = (Instant::now(), 0u64);
+    let mut last_probe = Instant::now();
     while !stop.wait(tick) {
         ticks += 1;
-        if last_probe.0.elapsed() >= Duration::from_secs(1) {
-            last_probe = (Instant::now(), last_probe.1 + 1);
-            health::probe(core, last_probe.1.is_multiple_of(PROBE_WRITES_EVERY));
+        if last_probe.elapsed() >= Duration::from_secs(1) {
+            last_probe = Instant::now();
+            health::probe(core, false);
         }
         let waiting = core.appender.lock().dirty_units;
         if waiting > WAITING_UNITS_MAX || last_round.elapsed() >= pause {
@@ -252,6 +253,13 @@ fn upkeep_loop(core: &Core, stop: &Stop) {
             }
             crate::expire::run(core, false);
         }
+    }
+}
+
+/// On a thread of its own, so that it shows a hung volume whatever the others wait for.
+fn probe_loop(core: &Core, stop: &Stop) {
+    while !stop.wait(PROBE_PAUSE) {
+        health::probe_write(core);
     }
 }
 

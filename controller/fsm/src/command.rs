@@ -109,7 +109,7 @@ pub struct AlterSyncStateSet {
     /// The set is the present one and only its epoch moves on, so that proposals whose answers were
     /// lost can never be accepted. Java's brokers never ask for it.
     pub renew: bool,
-    /// Who is alive. A master that the leader holds for lost is not in here, so its set is frozen.
+    /// Who is alive, or may stay in the set while it is down. A master that the leader holds for lost is not in here, so its set is frozen.
     pub alive: BTreeSet<BrokerId>,
 }
 

@@ -124,8 +124,10 @@ pub(super) async fn alter_set(core: &Arc<Core>, call: &Call) -> Handled {
         .iter()
         .map(|id| broker_id(*id))
         .collect();
+    let now = core.now();
+    let (_, alive) = core.leading(|detector, state| detector.eligible(now, state, &group))?;
     let command = AlterSyncStateSet {
-        alive: alive(core, &group)?,
+        alive,
         group,
         master: broker_id(header.master_broker_id)?,
         master_epoch: MasterEpoch::new(header.master_epoch),
@@ -165,6 +167,14 @@ pub(super) async fn clean(core: &Arc<Core>, call: &Call) -> Handled {
         let ids: Result<BTreeSet<BrokerId>, Refusal> = ids.into_iter().map(broker_id).collect();
         Clean::Ids(ids?)
     };
+    if let Clean::Ids(ids) = &what {
+        let now = core.now();
+        let (_, release) =
+            core.leading(|detector, state| detector.release(now, state, &group, ids))?;
+        if let Some(release) = release {
+            decide(core, Proposal::AlterSyncStateSet(release)).await?;
+        }
+    }
     let command = CleanBrokerData {
         alive: alive(core, &group)?,
         group,

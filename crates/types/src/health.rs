@@ -145,6 +145,10 @@ fn with_bits(set: &BTreeSet<BrokerId>) -> impl Iterator<Item = (BrokerId, u64)> 
 pub struct HealthReport {
     /// How long its volume or its processor keeps work waiting now, whichever is longer.
     pub delay_millis: u64,
+    /// How long ago its last finished flush began. Nothing is known of its volume since.
+    pub flush_age_millis: u64,
+    /// A send would wait for its volume until it times out.
+    pub blocks_sends: bool,
     /// The worst thing that is wrong with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impairment: Option<Impairment>,

@@ -236,7 +236,7 @@ impl Controller {
                 check_code,
             }),
             Request::Alter(mut alter) => {
-                alter.alive = leader.detector.alive(now, &self.state, &env.group);
+                alter.alive = leader.detector.eligible(now, &self.state, &env.group);
                 Command::AlterSyncStateSet(*alter)
             }
             Request::Register(broker, claim) => {

@@ -5,7 +5,10 @@ use std::{
     sync::{Arc, Condvar, Mutex},
 };
 
-use rmq_protocol::{body::ReplicasInfo, remoting::response_code};
+use rmq_protocol::{
+    body::ReplicasInfo,
+    remoting::{Command, request_code, response_code},
+};
 use rmq_store::{DiskAction, FaultHook};
 use rmq_testing::eventually;
 use rmq_types::health::ImpairmentKind;
@@ -62,7 +65,7 @@ async fn led_on_own_volume(replicas: i32, lines: &str) -> (Group, Arc<Volume>) {
     }
     assert_eq!(group.in_sync(replicas).await, 0);
     group.send_all("T", 0..5).await;
-    let code = rmq_protocol::remoting::request_code::UPDATE_BROKER_CONFIG;
+    let code = request_code::UPDATE_BROKER_CONFIG;
     let changed = group.brokers[0].ask_body(code, "slaveTimeout=3000").await;
     assert_eq!(changed.code, response_code::SUCCESS);
     (group, volume)
@@ -120,9 +123,10 @@ async fn a_stalled_master_without_a_successor_refuses_sends_until_its_volume_res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_stays_in_the_set_for_the_minimum_is_reported_as_out_of_sync() {
+async fn a_replica_that_stays_in_the_set_for_the_minimum_is_reported_as_out_of_sync_and_can_be_forgotten()
+ {
     let (mut group, _volume) = led_on_own_volume(1, PRODUCTION).await;
-    group.brokers[1].stop().await;
+    group.brokers.remove(1).stop().await;
     told(&group, |info| info.in_sync_replicas.len() == 1).await;
     let shared = group.brokers[0].shared();
     let replication = shared.role.member().unwrap();
@@ -135,5 +139,13 @@ async fn a_replica_that_stays_in_the_set_for_the_minimum_is_reported_as_out_of_s
         standing(shared).unwrap().set.len() == 1
     })
     .await;
+
+    told(&group, |info| !info.not_in_sync_replicas[0].alive).await;
+    let forget = Command::request(request_code::CLEAN_BROKER_DATA)
+        .with_ext("brokerName", "b")
+        .with_ext("isCleanLivingBroker", "false")
+        .with_ext("brokerControllerIdsToClean", "2");
+    group.control(forget).await;
+    told(&group, |info| info.not_in_sync_replicas.is_empty()).await;
     group.stop().await;
 }

@@ -32,12 +32,18 @@ const STALL_PATIENCE_MILLIS: u64 = 1000;
 const SLOW_PATIENCE_MILLIS: u64 = 15_000;
 /// Members register every 30 s, so the others may not have noticed yet that the NameServers are down.
 const NAME_SERVER_PATIENCE_MILLIS: u64 = 45_000;
-/// The pause after a move that failed or did not help.
+/// Heartbeats and samples may be this much older than each other.
+const REPORT_SKEW_MILLIS: u64 = 1000;
+/// The pause after a switchover that failed.
 const REST_MILLIS: u64 = 30_000;
+/// Between moves for an outage that each new master has too.
+const OUTAGE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(15), Duration::from_mins(10));
+/// A move has ended the outage once a master has worked for this long.
+const OUTAGE_OVER_MILLIS: u64 = 10_000;
 /// Load follows the master, and slowness may follow the load. This allows nine moves on the first day.
 const SLOW_BACKOFF: Backoff = Backoff::new(Duration::from_mins(5), Duration::from_hours(12));
 /// After this long without a move for slowness, the next one counts as the first.
-const SLOW_FORGOTTEN: Duration = Duration::from_hours(24);
+const SLOW_OVER_MILLIS: u64 = 24 * 3_600_000;
 /// A switchover is given up this long after the master's lease has ended.
 const SWITCHOVER_MILLIS: u64 = 2000;
 
@@ -46,6 +52,8 @@ const SWITCHOVER_MILLIS: u64 = 2000;
 struct Move {
     cause: Impairment,
     to: BrokerId,
+    /// Sends fail, or soon will. Otherwise the master is merely slow, or its flushes hang behind the page cache.
+    is_outage: bool,
 }
 
 /// What is known of the master of one epoch.
@@ -54,6 +62,7 @@ pub(super) struct Suspicion {
     /// Since when a better member has been in sight, and since when the cause has been a stall.
     since: Option<Moment>,
     stalled_since: Option<Moment>,
+    works_since: Option<Moment>,
     switchover: Option<Move>,
     /// When the last switchover began.
     tried_at: Option<Moment>,
@@ -61,28 +70,39 @@ pub(super) struct Suspicion {
     pub(super) verdict: Option<Impairment>,
 }
 
-/// The recent moves for slowness, over all epochs.
+/// The recent moves, over all epochs. Attempts count too, because each pauses the writes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct SlowMoves {
-    /// When the last one began, and how many came before it.
-    last: Option<(Moment, u32)>,
+pub(super) struct RecentMoves {
+    for_outages: Option<Series>,
+    for_slowness: Option<Series>,
 }
 
-impl SlowMoves {
+#[derive(Clone, Copy, Debug)]
+struct Series {
+    last_at: Moment,
+    earlier: u32,
+}
+
+impl RecentMoves {
     /// Counts a move, unless it is too early for one.
-    fn admit(&mut self, now: Moment) -> bool {
-        let mut count = 0;
-        if let Some((at, earlier)) = self.last {
-            let rested = Duration::from_millis(now.since(at));
-            if rested < SLOW_BACKOFF.after(earlier) {
-                return false;
-            }
-            if rested < SLOW_FORGOTTEN {
-                count = earlier + 1;
-            }
+    fn admit(&mut self, now: Moment, wanted: Move) -> bool {
+        self.for_slowness
+            .take_if(|series| now.since(series.last_at) >= SLOW_OVER_MILLIS);
+        let (series, backoff) = if wanted.is_outage {
+            (&mut self.for_outages, OUTAGE_BACKOFF)
+        } else {
+            (&mut self.for_slowness, SLOW_BACKOFF)
+        };
+        let is_due = series.is_none_or(|series| {
+            Duration::from_millis(now.since(series.last_at)) >= backoff.after(series.earlier)
+        });
+        if is_due {
+            *series = Some(Series {
+                last_at: now,
+                earlier: series.map_or(0, |series| series.earlier + 1),
+            });
         }
-        self.last = Some((now, count));
-        true
+        is_due
     }
 }
 
@@ -111,13 +131,6 @@ impl ReplicaFacts {
             && self.member.is_some_and(|report| !report.storage_failed)
             && (cause.kind.is_stall() || !self.impairment().is_some_and(is_unregistered))
     }
-}
-
-/// Whether the last master was replaced for want of replicas, and this one has never reached any either.
-fn is_cut_everywhere(group: &BrokerGroup) -> bool {
-    let cause = group.history().last().and_then(|election| election.cause);
-    cause.is_some_and(|cause| cause.kind == ImpairmentKind::NoReplicas)
-        && group.log().confirmed.epoch < group.epoch()
 }
 
 fn is_old(since: Option<Moment>, now: Moment, millis: u64) -> bool {
@@ -179,10 +192,21 @@ impl Watch {
         settings: &Settings,
     ) -> BTreeMap<BrokerId, ReplicaFacts> {
         let is_recent = |member: &Member| now.since(member.heard_at) <= settings.lease_millis / 2;
+        let own = self.master_health().and_then(|health| health.impairment);
+        let hang = own.filter(|own| own.kind == ImpairmentKind::HungVolume);
+        // An idle member may not have noticed yet that its volume hangs too.
+        let has_flushed = |member: &Member| {
+            hang.zip(member.health()).is_none_or(|(hang, health)| {
+                health.flush_age_millis <= hang.millis.saturating_sub(REPORT_SKEW_MILLIS)
+            })
+        };
         let mut members = self.alive(now, group);
         members.retain(|id, facts| {
             Some(*id) != group.master()
-                && self.members.get(id).is_some_and(is_recent)
+                && self
+                    .members
+                    .get(id)
+                    .is_some_and(|member| is_recent(member) && has_flushed(member))
                 && facts.impairment().is_none_or(|one| !one.kind.is_stall())
         });
         members
@@ -211,12 +235,16 @@ impl Watch {
         better.retain(|_, facts| {
             facts.is_better_than(cause) && facts.trust(group, self.confirmed) == LogTrust::Trusted
         });
-        let would_help = match cause.kind {
-            // The successor will not reach this master either.
-            ImpairmentKind::NoReplicas => better.len() >= health.min_in_sync as usize,
-            ImpairmentKind::SlowVolume | ImpairmentKind::Starved => health.moves_when_slow,
-            ImpairmentKind::HungVolume | ImpairmentKind::NoNameServer => true,
-            ImpairmentKind::Unknown => false,
+        // After a stall, the successor has to do without this master.
+        let is_enough = better.len() >= health.min_in_sync as usize;
+        let (is_outage, would_help) = match cause.kind {
+            ImpairmentKind::NoReplicas => (true, is_enough),
+            ImpairmentKind::HungVolume if !health.blocks_sends => {
+                (false, is_enough && health.moves_when_slow)
+            }
+            ImpairmentKind::HungVolume | ImpairmentKind::NoNameServer => (true, true),
+            ImpairmentKind::SlowVolume | ImpairmentKind::Starved => (false, health.moves_when_slow),
+            ImpairmentKind::Unknown => return None,
         };
         better.retain(|id, _| would_help && group.set().contains(id));
         if !cause.kind.is_stall() {
@@ -234,7 +262,11 @@ impl Watch {
             let is_impaired = facts.impairment().is_some();
             (is_impaired, facts.priority, Reverse(facts.max_offset))
         })?;
-        Some(Move { cause, to })
+        Some(Move {
+            cause,
+            to,
+            is_outage,
+        })
     }
 
     /// Begins to replace a master that has been impaired for long enough.
@@ -245,7 +277,14 @@ impl Watch {
         }
         let wanted = self.wanted_move(step);
         let stall = wanted.filter(|wanted| wanted.cause.kind.is_stall());
+        let works = self
+            .master_health()
+            .is_some_and(|health| health.impairment.is_none_or(|own| own.kind.is_slowness()));
         let suspicion = &mut self.suspicion;
+        suspicion.works_since = works.then(|| suspicion.works_since.unwrap_or(now));
+        if is_old(suspicion.works_since, now, OUTAGE_OVER_MILLIS) {
+            self.recent_moves.for_outages = None;
+        }
         suspicion.since = wanted.map(|_| suspicion.since.unwrap_or(now));
         suspicion.stalled_since = stall.map(|_| suspicion.stalled_since.unwrap_or(now));
         let Some(wanted) = wanted.filter(|wanted| self.has_lasted(step, wanted.cause)) else {
@@ -253,7 +292,9 @@ impl Watch {
         };
         // A master that acknowledges alone must first stop, so that a replica can get everything.
         if stall.is_some() && step.group.ack() != AckPolicy::Async {
-            if self.can_elect_without_master(step.asking(), step.group, step.settings) {
+            if self.can_elect_without_master(step.asking(), step.group, step.settings)
+                && self.recent_moves.admit(now, wanted)
+            {
                 self.depose(now, wanted.cause);
             }
             return;
@@ -261,7 +302,7 @@ impl Watch {
         let tried_at = self.suspicion.tried_at;
         if self.phase == Phase::Holding
             && tried_at.is_none_or(|at| now.since(at) >= REST_MILLIS)
-            && (!wanted.cause.kind.is_slowness() || self.slow_moves.admit(now))
+            && self.recent_moves.admit(now, wanted)
         {
             self.suspicion.switchover = Some(wanted);
             self.suspicion.tried_at = Some(now);
@@ -275,9 +316,6 @@ impl Watch {
             ..
         } = self.suspicion;
         let (since, patience) = match cause.kind {
-            ImpairmentKind::NoReplicas if is_cut_everywhere(step.group) => {
-                (stalled_since, REST_MILLIS)
-            }
             ImpairmentKind::NoNameServer => (since, NAME_SERVER_PATIENCE_MILLIS),
             kind if kind.is_stall() => (stalled_since, STALL_PATIENCE_MILLIS),
             _ => (since, SLOW_PATIENCE_MILLIS),
@@ -292,7 +330,7 @@ impl Watch {
 
     /// Takes the next step of a switchover that [`Self::review_health`] began.
     pub(super) fn switch_over(&mut self, step: &Step<'_>, round: &mut u64) -> Option<Action> {
-        let Move { cause, to } = self.suspicion.switchover?;
+        let Move { cause, to, .. } = self.suspicion.switchover?;
         let time_allowed = step.settings.lease_millis + SWITCHOVER_MILLIS;
         let is_over = matches!(self.phase, Phase::Lost { .. })
             || is_old(self.suspicion.tried_at, step.now, time_allowed);

@@ -43,8 +43,8 @@ use rmq_types::{
 
 use crate::{
     command::{
-        CleanBrokerData, Election, ElectionPolicy, MasterStanding, Progress, RegisterBroker,
-        ReplicaFacts, Settle, Trigger,
+        AlterSyncStateSet, CleanBrokerData, Election, ElectionPolicy, MasterStanding, Progress,
+        RegisterBroker, ReplicaFacts, Settle, Trigger,
     },
     config::Settings,
     outcome::Refusal,
@@ -394,7 +394,7 @@ impl Detector {
         }
     }
 
-    /// Who is alive, for [`crate::AlterSyncStateSet`], [`crate::CleanBrokerData`] and queries. A
+    /// Who is alive, for [`crate::CleanBrokerData`] and queries. A
     /// master counts until it is held for lost.
     #[must_use]
     pub fn alive(&self, now: Moment, state: &State, group: &BrokerName) -> BTreeSet<BrokerId> {
@@ -413,6 +413,45 @@ impl Detector {
             }
         }
         alive
+    }
+
+    /// Who may be in the next set, for [`AlterSyncStateSet::alive`]. A master keeps a replica that is down rather
+    /// than let the set fall below its minimum.
+    #[must_use]
+    pub fn eligible(&self, now: Moment, state: &State, name: &BrokerName) -> BTreeSet<BrokerId> {
+        let mut eligible = self.alive(now, state, name);
+        let found = self.groups.get(name).zip(state.group(name));
+        if let Some((_, group)) = found.filter(|(watch, group)| watch.is_supervised(group)) {
+            let members = group.set().iter().copied();
+            eligible.extend(members.filter(|id| Some(*id) != group.master()));
+        }
+        eligible
+    }
+
+    /// The change that lets `ids` be forgotten although the master keeps some of them for its minimum. There is one
+    /// only if they are down, and each member that remains holds every acknowledged message.
+    #[must_use]
+    pub fn release(
+        &self,
+        now: Moment,
+        state: &State,
+        name: &BrokerName,
+        ids: &BTreeSet<BrokerId>,
+    ) -> Option<AlterSyncStateSet> {
+        let group = state.group(name)?;
+        let is_allowed = !ids.is_disjoint(group.set())
+            && ids.is_disjoint(&self.in_sync(name, group))
+            && ids.is_disjoint(&self.alive(now, state, name))
+            && group.ack().electors_needed(group.set().len()) == 1;
+        Some(AlterSyncStateSet {
+            group: name.clone(),
+            master: group.master().filter(|_| is_allowed)?,
+            master_epoch: group.epoch(),
+            set: group.set() - ids,
+            set_epoch: group.set_epoch(),
+            renew: false,
+            alive: self.eligible(now, state, name),
+        })
     }
 
     /// The election that somebody asks for (request 1002), with everything stamped.

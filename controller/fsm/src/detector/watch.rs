@@ -13,7 +13,7 @@ use rmq_types::{
 
 use super::{
     Action, Asked, Asking, ConnectionId, Heartbeat, LostReason, OurHeartbeat, evidence,
-    health::{SlowMoves, Suspicion},
+    health::{RecentMoves, Suspicion},
 };
 use crate::{
     command::{
@@ -114,7 +114,7 @@ pub(super) struct Watch {
     /// The leader has proposed to drop the record of the group.
     dropping: bool,
     pub(super) suspicion: Suspicion,
-    pub(super) slow_moves: SlowMoves,
+    pub(super) recent_moves: RecentMoves,
 }
 
 /// The arguments of a tick.

@@ -93,6 +93,53 @@ fn a_master_that_dies_after_it_was_cut_off_has_a_successor() {
 }
 
 #[test]
+fn a_master_that_restarts_after_both_replicas_have_gone_leads_again() {
+    let faults = [
+        (0, Fault::Kill(Replica(0))),
+        (0, Fault::Kill(Replica(1))),
+        (5000, Fault::Kill(Master)),
+        (6000, Fault::Start(Master)),
+    ];
+    assert_one_move_within(outcome(PRODUCTION, &faults, 30_000), 20_000);
+}
+
+#[test]
+fn replicas_that_went_down_before_their_master_return_without_it() {
+    let faults = [
+        (0, Fault::Kill(Replica(0))),
+        (0, Fault::Kill(Replica(1))),
+        (5000, Fault::Kill(Master)),
+        (6000, Fault::Start(Replica(0))),
+        (6000, Fault::Start(Replica(1))),
+    ];
+    assert_one_move_within(outcome(PRODUCTION, &faults, 30_000), 25_000);
+}
+
+#[test]
+fn a_master_that_still_takes_sends_is_not_replaced_by_one_that_could_take_none() {
+    let pair = Setup {
+        min_in_sync: 2,
+        ..Setup::new(2, QUORUM)
+    };
+    let counts = outcome(pair, &[(0, Impair(Master, HungVolume))], 20_000);
+    assert_eq!(counts.promotions, 1);
+}
+
+#[test]
+fn a_replica_that_catches_up_with_a_stalled_master_joins_and_takes_over() {
+    let pair = Setup {
+        sync_flush: true,
+        ..Setup::new(2, QUORUM)
+    };
+    let faults = [
+        (0, Impair(Master, CutFromBrokers)),
+        (5000, Impair(Master, HungVolume)),
+        (10_000, Fault::Heal),
+    ];
+    assert_one_move_within(outcome(pair, &faults, 30_000), 20_000);
+}
+
+#[test]
 fn a_master_that_acknowledged_alone_stays_while_its_replica_lacks_messages() {
     let faults = [
         (0, Impair(Master, HungVolume)),
@@ -153,9 +200,16 @@ fn a_stall_of_two_seconds_causes_no_election() {
 }
 
 #[test]
-fn members_that_all_are_cut_from_each_other_do_not_keep_electing() {
+fn a_master_that_has_recovered_from_slowness_stays() {
+    let faults = [(0, Impair(Master, Starved)), (12_000, Fault::MendAll)];
+    assert_eq!(outcome(PRODUCTION, &faults, 30_000).promotions, 1);
+}
+
+#[test]
+fn members_that_all_are_cut_from_each_other_elect_ever_more_rarely() {
     let faults = [0, 1].map(|host| (0, Impair(Broker(host), CutFromBrokers)));
-    assert!(outcome(PRODUCTION, &faults, 60_000).promotions <= 3);
+    // After the first move, the pauses are 15, 30 and 60 s.
+    assert_eq!(outcome(PRODUCTION, &faults, 100_000).promotions, 1 + 3);
 }
 
 #[test]

@@ -21,6 +21,7 @@ impl World {
             member.report.health = Some(HealthReport {
                 delay_millis: impairment.map_or(5, |it| it.millis),
                 impairment,
+                blocks_sends: impairment == Some(HUNG),
                 moves_when_slow: true,
                 ..HealthReport::default()
             });
@@ -52,6 +53,30 @@ fn slowness_that_follows_the_master_moves_it_nine_times_in_a_day() {
         world.run_in_steps(60_000, 2000);
     }
     assert_eq!(world.group().epoch().get(), 1 + 9);
+}
+
+#[test]
+fn hung_flushes_that_follow_the_master_and_block_no_send_count_as_slowness() {
+    let mut world = World::new(QUORUM);
+    for _ in 0..20 {
+        let master = world.master().unwrap();
+        world.impair(master, HUNG);
+        world.health(master).blocks_sends = false;
+        world.run_in_steps(10_000, 500);
+    }
+    assert_eq!(world.group().epoch().get(), 2);
+}
+
+#[test]
+fn a_hung_master_stays_until_the_others_have_flushed_since_its_hang_began() {
+    let mut world = World::new(QUORUM);
+    world.impair(1, HUNG);
+    world.health(3).flush_age_millis = HUNG.millis;
+    world.run(5000);
+    assert_eq!(world.group().epoch().get(), 1);
+    world.health(3).flush_age_millis = 100;
+    world.run(2000);
+    assert_eq!(world.master(), Some(2));
 }
 
 #[test]

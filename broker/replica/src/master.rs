@@ -452,6 +452,10 @@ impl Master {
         if handshake.generation.is_some() && handshake.generation < known {
             return Err(LinkRefused::Superseded(broker));
         }
+        if handshake.generation > known && self.kept().contains(&broker) {
+            // Controllers from a backup may repeat lower generations, and notice the backup only by the set's epoch.
+            self.change.renew();
+        }
         let end = self.log_end;
         let follower = self
             .followers

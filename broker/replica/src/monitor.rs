@@ -46,6 +46,8 @@ pub struct Sample {
     pub flushing_for: u64,
     /// For how long an append has been under way.
     pub appending_for: u64,
+    /// An I/O thread does not respond, so it presumably waits for the volume as the flush does.
+    pub is_io_blocked: bool,
     /// The member wants to be in the routes, and no NameServer has it.
     pub is_unregistered: bool,
     /// For how long a send waits for its commit. A longer wait for anything is a stall.
@@ -128,7 +130,7 @@ impl Monitor {
 
     /// The part of [`Self::volume_wait`] that a send would share.
     fn send_wait(&self) -> u64 {
-        if self.sync_flush {
+        if self.sync_flush || self.latest.is_io_blocked {
             self.volume_wait()
         } else {
             self.latest.appending_for

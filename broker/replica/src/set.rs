@@ -76,6 +76,11 @@ impl SetChange {
         self.sets().map(BTreeSet::len).min().unwrap_or(0)
     }
 
+    /// Has the epoch move on even if the set stays as it is, as after a lost answer.
+    pub(crate) fn renew(&mut self) {
+        self.in_doubt = true;
+    }
+
     fn learn(&mut self, set: BTreeSet<BrokerId>, epoch: SyncStateSetEpoch) {
         if epoch > self.epoch {
             self.current = set;

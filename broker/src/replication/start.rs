@@ -109,7 +109,11 @@ pub(crate) fn start(
     })?;
     let mut tasks = JoinSet::new();
     tasks.spawn(controllers::run(Arc::clone(shared)));
-    tasks.spawn(health::run(Arc::clone(shared), Arc::clone(replication)));
+    tasks.spawn(health::run(
+        Arc::clone(shared),
+        Arc::clone(replication),
+        io.handles(),
+    ));
     tasks.spawn(vouch::run(Arc::clone(shared), Arc::clone(replication)));
     tasks.spawn(super::capabilities::run(
         Arc::clone(shared),

@@ -35,6 +35,11 @@ impl Replication {
         self.publish(state);
     }
 
+    /// Whether the volume hangs, and no write is admitted that could block another thread.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.hung.load(Ordering::Acquire) && !self.admits()
+    }
+
     /// Whether the volume hangs and another member is master. This log then stays as it is, and so may this role.
     pub(crate) fn is_left_behind(&self) -> bool {
         self.hung.load(Ordering::Acquire) && self.elected_address().is_some()

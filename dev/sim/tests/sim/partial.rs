@@ -116,6 +116,19 @@ fn replicas_that_went_down_before_their_master_return_without_it() {
 }
 
 #[test]
+fn a_kept_replica_that_restarted_follows_under_restored_controllers_whose_clocks_are_behind() {
+    for ack in [QUORUM, AckPolicy::AllInSync] {
+        let plan = Plan {
+            transactions: true,
+            ..Plan::with_partial_faults(345, ack)
+        };
+        let report = run(&plan);
+        assert_eq!(report.violation, None);
+        assert!(report.counts.restores > 0);
+    }
+}
+
+#[test]
 fn a_master_that_still_takes_sends_is_not_replaced_by_one_that_could_take_none() {
     let pair = Setup {
         min_in_sync: 2,

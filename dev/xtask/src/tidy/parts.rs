@@ -46,7 +46,7 @@ const USES: &[(&str, &str)] = &[
         "send",
         "access peers reads sessions stats store tables writes",
     ),
-    ("server", "access sessions stats tables"),
+    ("server", "access sessions stats store tables"),
     ("tables", "store tables"),
     ("timer", "stats store tables"),
     (

@@ -18,7 +18,7 @@ async fn with_frozen(addr: &'static str) -> Stage {
     let fake = Fake::new(&TWO_GROUPS);
     fake.set(|state| state.frozen.push(addr));
     Stage::before(fake, |options| {
-        options.name_servers.push("other:9876".into())
+        options.name_servers.push("other:9876".into());
     })
     .await
 }

@@ -6,6 +6,9 @@
 
 use rmq_sim::archive::{Bug, Counts, RUN_HOURS, Report, Violation, run, run_retaining};
 
+/// Every test run checks the seeds below this one without a bug.
+const USUAL_SEEDS: u64 = 2;
+
 fn number(name: &str, otherwise: u64) -> u64 {
     std::env::var(name).map_or(otherwise, |text| {
         text.parse().expect("SIM_FIRST and SIM_SEEDS are numbers")
@@ -17,7 +20,7 @@ type Run = fn(u64, Option<Bug>) -> Report;
 /// Checks that no seed breaks a promise, and that each of the counted things has happened.
 fn holds<const N: usize>(run: Run, seeds_max: u64, counted: fn(Counts) -> [u64; N]) {
     let first = number("SIM_FIRST", 0);
-    let seeds = number("SIM_SEEDS", rmq_testing::effort(2, 8)).min(seeds_max);
+    let seeds = number("SIM_SEEDS", rmq_testing::effort(USUAL_SEEDS, 8)).min(seeds_max);
     let (mut total, mut failed) = (Counts::default(), Vec::new());
     for seed in first..first + seeds {
         let report = run(seed, None);
@@ -97,8 +100,11 @@ fn is_found_by(run: Run, first: u64, bug: Bug, expected: &[Violation]) {
             .is_some_and(|it| expected.contains(&it))
     };
     let found = (first..first + 60).find(fails);
-    println!("{bug:?} is found by seed {found:?}");
-    assert_eq!(found.map(|seed| run(seed, None).violation), Some(None));
+    let seed = found.expect("a seed finds the bug");
+    println!("{bug:?} is found by seed {seed}");
+    if seed >= USUAL_SEEDS {
+        assert_eq!(run(seed, None).violation, None);
+    }
 }
 
 #[test]

@@ -189,29 +189,26 @@ const LEFT_OUT: &str = "left out: the other clients, the console, the archive, m
 
 /// What CI and the full run add. The suites that wait most come first, and leave time for the background.
 const MORE: &[Step] = &[
-    RETENTION,
-    MIGRATE,
     LITE,
     ARCHIVE,
     LIFECYCLE,
-    CONSOLE,
-    GO,
     KILL,
-    GO_GRPC,
+    CHARTS,
+    GO,
     PYTHON_GRPC,
     MQADMIN,
     NODE_GRPC,
-    CHARTS,
     SECURITY,
-    RUST_GRPC,
-    QUOTAS,
 ];
 
 /// What only the full run has.
 const REST: &[Step] = &[
     THOROUGH,
     BENCHMARKS,
+    RUST_GRPC_BUILD,
     SIMULATION,
+    RETENTION,
+    MIGRATE,
     DURABILITY,
     FAILOVER_NETWORK,
     FAILOVER_JAVA,
@@ -222,6 +219,7 @@ const REST: &[Step] = &[
     LITE_OTHERS,
     ORDER,
     MIGRATE_OTHERS,
+    CONSOLE,
     UNNOTICED,
     LITE_LIMITS,
     SWAP,
@@ -233,6 +231,9 @@ const REST: &[Step] = &[
     JAVA_BINARY,
     ADMIN_JAVA,
     SQL,
+    GO_GRPC,
+    RUST_GRPC,
+    QUOTAS,
     SECURITY_OTHERS,
     LAPTOP,
     STALLS,
@@ -246,10 +247,10 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
     let steps: &[Step] = match only {
         "usual" => USUAL,
         "ci" => {
-            let builds: &[Step] = &[PROGRAMS, NODE_PARTS, RUST_GRPC_BUILD, CLIPPY];
+            let builds: &[Step] = &[PROGRAMS, NODE_PARTS, CLIPPY];
             return Ok([builds, MORE, &[KUBERNETES_CORE]].concat());
         }
-        "all" => return Ok([USUAL, &[NODE_PARTS, RUST_GRPC_BUILD], MORE, REST].concat()),
+        "all" => return Ok([USUAL, &[NODE_PARTS], MORE, REST].concat()),
         "rest" => return Ok([&[PROGRAMS], REST].concat()),
         "clients" => &[
             PROGRAMS,

@@ -31,7 +31,7 @@ use crate::{
     config::{Loaded, parse_properties},
 };
 
-/// Longest wait for any answer; a test that meets it fails.
+/// Longest wait for the answer to a small request; a test that meets it fails.
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Longest life of a test: one that asks on after it waits for what never comes.
@@ -326,7 +326,10 @@ impl TestBroker {
     pub(super) async fn call(&self, command: Command) -> Command {
         self.still_young();
         let code = command.code;
-        let outcome = self.client.call(&self.address, command, PATIENCE).await;
+        let outcome = self
+            .client
+            .call(&self.address, command, rmq_testing::limit())
+            .await;
         outcome.unwrap_or_else(|error| panic!("request {code}: {error}"))
     }
 

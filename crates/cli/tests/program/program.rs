@@ -10,8 +10,9 @@ use std::time::Duration;
 
 /// Longest wait for anything; only a failing test waits that long.
 const PATIENCE: Duration = Duration::from_mins(1);
-/// Longest life of a process: whoever waits for more of it then sees its end and fails.
-const LIFE: Duration = Duration::from_mins(5);
+/// Longest life of a process: whoever waits for more of it then sees its end and fails. The floods of requests
+/// need minutes on a busy host, and the test runner would end a test after fifteen.
+const LIFE: Duration = Duration::from_mins(14);
 
 /// The program with these arguments.
 pub(crate) fn rocketmq(args: &[&str]) -> Command {

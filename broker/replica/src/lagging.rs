@@ -28,6 +28,8 @@ pub(crate) struct Lags {
     /// This master's volume blocks every send.
     pub(crate) is_stalled: bool,
     own_delay: u64,
+    /// The replica that keeps up, but acknowledges everything late.
+    straggler: Option<BrokerId>,
     /// Members of the set that have fallen behind and not caught up since.
     behind: BTreeSet<BrokerId>,
     /// While too few members keep up: how far those behind have come, and since when.
@@ -48,6 +50,20 @@ impl Master {
         self.lags.is_supervised = is_supervised;
         self.lags.is_stalled = is_supervised && monitor.blocks_sends();
         self.lags.own_delay = monitor.send_delay() * u64::from(is_supervised);
+        self.lags.straggler = directive
+            .and_then(|directive| directive.straggler)
+            .filter(|it| it.id != self.me && monitor.delays_acks(it.kind))
+            .map(|it| it.id);
+    }
+
+    /// The straggler, if every send in `set` would wait for it, and the other members are enough.
+    pub(crate) fn dispensable(&self, set: &BTreeSet<BrokerId>) -> Option<BrokerId> {
+        self.lags.straggler.filter(|id| {
+            set.contains(id)
+                && !self.lags.is_stalled
+                && self.rule.holders(set.len()) == set.len()
+                && set.len() > self.options.min_in_sync
+        })
     }
 
     /// A replica is not blamed for being as slow as its master.

@@ -361,7 +361,8 @@ impl Master {
         if !self.epoch_stored {
             return Err(NotWritable::EpochNotStored);
         }
-        let (have, need) = (self.responding(), self.options.min_in_sync);
+        let have = self.responding();
+        let need = self.options.min_in_sync;
         if have < need {
             return Err(NotWritable::InSyncReplicas { have, need });
         }

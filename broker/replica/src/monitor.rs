@@ -142,6 +142,11 @@ impl Monitor {
         self.send_wait() >= self.stall_millis()
     }
 
+    /// Whether a replica with this member's flush mode acknowledges late when it suffers from `kind`.
+    pub(crate) fn delays_acks(&self, kind: ImpairmentKind) -> bool {
+        self.sync_flush || kind == ImpairmentKind::Starved
+    }
+
     /// How long this member itself takes to store a send.
     pub(crate) fn send_delay(&self) -> u64 {
         let flush = self.latest.last_flush * u64::from(self.sync_flush);

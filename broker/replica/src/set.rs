@@ -181,6 +181,7 @@ impl Master {
         self.epoch_stored
             && !self.change.in_doubt
             && self.settled().is_some()
+            && self.dispensable(self.set()).is_none()
             && self.followers.iter().all(is_steady)
     }
 
@@ -246,8 +247,12 @@ impl Master {
                 && self.joins(now, follower)
                 && !self.is_on_probation(now, follower)
         });
-        let joining: BTreeSet<BrokerId> = joins.map(|(id, _)| *id).collect();
-        let staying = self.staying(now, joining.len());
+        let mut joining: BTreeSet<BrokerId> = joins.map(|(id, _)| *id).collect();
+        let mut staying = self.staying(now, joining.len());
+        if let Some(straggler) = self.dispensable(&(&joining | &staying)) {
+            joining.remove(&straggler);
+            staying.remove(&straggler);
+        }
         // The replicas of a stalled master fall behind through no fault of theirs, and one of them must take over.
         let may_shrink = !self.lags.is_stalled && self.loses_nothing(&staying);
         &joining | if may_shrink { &staying } else { current }

@@ -1,7 +1,7 @@
 //! How well a member of a broker group works while it is alive. Members measure this, and the controllers
 //! compare their reports.
 //!
-//! **Invariant:** these values decide only whether a master is replaced and who is preferred, never whose log an
+//! **Invariant:** these values decide only who is replaced and who is preferred, never whose log an
 //! election may rely on. Releases without them ignore them.
 
 use std::collections::BTreeSet;
@@ -98,6 +98,15 @@ impl Impairment {
             }
         }
     }
+}
+
+/// A replica that has stayed much slower than its healthy master.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Straggler {
+    /// The replica.
+    pub id: BrokerId,
+    /// What slows it down.
+    pub kind: ImpairmentKind,
 }
 
 /// Some members of one SyncStateSet, as bits in the order of their ids. A group has at most 64 members.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     BrokerId, MasterEpoch, SyncStateSetEpoch,
-    health::{HealthReport, Subset},
+    health::{HealthReport, Straggler, Subset},
 };
 
 /// A random number that a member draws when it first uses a volume.
@@ -239,6 +239,9 @@ pub struct Directive {
     /// replace a master that stalls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lagging: Option<Subset>,
+    /// The master keeps this replica out of the set if every send would wait for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub straggler: Option<Straggler>,
 }
 
 /// What an election waits for.

@@ -93,6 +93,9 @@ pub enum Violation {
     },
 }
 
+/// No healthy group takes this long to acknowledge a send.
+const SLOW_SEND_MILLIS: u64 = 500;
+
 /// What happened in one run or in many.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
@@ -110,6 +113,8 @@ pub struct Counts {
     pub promoted_at: u64,
     /// The longest time between two acknowledgements.
     pub longest_pause: u64,
+    /// When a send was last acknowledged after more than half a second.
+    pub last_slow_send_at: u64,
     /// Changes of the SyncStateSet.
     pub set_changes: u64,
     /// Records that a replaced master had acknowledged alone, and truncated.
@@ -141,6 +146,7 @@ impl AddAssign for Counts {
         self.promotions += other.promotions;
         self.promoted_at = self.promoted_at.max(other.promoted_at);
         self.longest_pause = self.longest_pause.max(other.longest_pause);
+        self.last_slow_send_at = self.last_slow_send_at.max(other.last_slow_send_at);
         self.set_changes += other.set_changes;
         self.lost_tail += other.lost_tail;
         self.repairs += other.repairs;
@@ -260,7 +266,8 @@ enum Excuse {
     /// A person acknowledged the loss.
     Forced,
     /// An elector's volume went back to a point above the confirm offset that the controllers remember, and
-    /// every holder was absent: outside the set, or for the whole wait for restarted members.
+    /// every holder was absent: outside the set, or for the whole wait for restarted members. Or every holder took
+    /// the records outside the group, and went back to a point before it brought them in.
     Restored,
 }
 
@@ -269,6 +276,8 @@ pub(crate) struct Checker {
     pub(crate) violation: Option<Violation>,
     pub(crate) counts: Counts,
     pub(crate) last_acknowledged_at: u64,
+    /// When a master took the first send since then.
+    waiting_since: Option<u64>,
     /// The host of the newest master.
     pub(crate) master: Node,
     /// The group is healthy, and has met no fault that may disturb it.
@@ -395,6 +404,10 @@ impl Checker {
         if self.counts.acknowledged > 0 {
             self.counts.longest_pause = self.counts.longest_pause.max(pause);
         }
+        let waited = now - self.waiting_since.take().unwrap_or(now);
+        if waited > SLOW_SEND_MILLIS {
+            self.counts.last_slow_send_at = now;
+        }
         self.counts.acknowledged += newly;
         if self.steady && self.controllers_away {
             self.counts.acknowledged_without_controllers += newly;
@@ -478,9 +491,13 @@ impl Checker {
             .filter(has_intact)
             .map(|one| one.node)
             .collect();
+        let has_forgotten = |holder: &Broker| holder.volume.has_forgotten_sharing(index);
+        let all_have_forgotten = brokers.iter().filter(has_intact).all(has_forgotten);
         let lacking = self.promised.split_off(index);
         if holders.is_empty() {
             self.may_diverge |= !lacking.is_empty();
+        } else if all_have_forgotten {
+            self.give_up(Excuse::Restored, lacking);
         } else if let Some(excuse) = self.excuse(before, &holders) {
             self.give_up(excuse, lacking);
         } else {
@@ -500,6 +517,7 @@ impl Checker {
     }
 
     fn took(&mut self, env: &Env, host: Node) {
+        self.waiting_since.get_or_insert(env.now);
         let reign = self.reigns[host];
         // Where replicas acknowledge and fence, a replaced master may take writes that it cannot acknowledge.
         let exclusive = env.setup.ack == AckPolicy::Async || !env.upgraded;

@@ -123,6 +123,12 @@ impl Volume {
         record.is_some_and(|record| record.left_at.is_some())
     }
 
+    /// Whether this is a snapshot from when the record at `index`, which its broker took alone, was not the group's yet.
+    pub(crate) fn has_forgotten_sharing(&self, index: usize) -> bool {
+        let left_at = self.membership.as_ref().and_then(|record| record.left_at);
+        self.restored && left_at.is_some_and(|left_at| left_at <= offset_of(index).get())
+    }
+
     /// How many records lie before the beginning of the log.
     pub(crate) fn start(&self) -> usize {
         let oldest = &self.log[..self.deleted.min(self.log.len())];

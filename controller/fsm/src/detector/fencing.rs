@@ -69,6 +69,7 @@ impl Watch {
             generation: holder.map_or(0, |holder| holder.generation),
             rebuilding: log.rebuilding,
             lagging: self.is_supervised(group).then(|| self.lagging()),
+            straggler: self.suspicion.straggler,
         })
     }
 

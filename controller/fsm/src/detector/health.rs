@@ -1,7 +1,7 @@
 //! The part of a group's watch that replaces a master which is alive and does not work well.
 //!
 //! A stalled master is treated as lost: the others fence its epoch, which needs nothing from it. Any other
-//! impaired master can cooperate, so it is replaced by a switchover.
+//! impaired master can cooperate, so it is replaced by a switchover. A slow replica is only named to its master.
 //!
 //! **Invariant:** a master is replaced only while a member of the set is much better, so nothing moves when all
 //! suffer alike. The election itself follows the usual rules, and is never unclean.
@@ -10,7 +10,7 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use rmq_types::{
     Backoff, BrokerId, Moment,
-    health::{HealthReport, Impairment, ImpairmentKind, Subset},
+    health::{HealthReport, Impairment, ImpairmentKind, Straggler, Subset},
     member::LogTrust,
 };
 
@@ -68,6 +68,10 @@ pub(super) struct Suspicion {
     tried_at: Option<Moment>,
     /// Why the master was deposed. It reports nothing wrong once it has stepped down.
     pub(super) verdict: Option<Impairment>,
+    /// The replica that is much slower than this master, and since when.
+    slow_replica: Option<(BrokerId, Moment)>,
+    /// That replica, once its slowness has lasted.
+    pub(super) straggler: Option<Straggler>,
 }
 
 /// The recent moves, over all epochs. Attempts count too, because each pauses the writes.
@@ -307,6 +311,37 @@ impl Watch {
             self.suspicion.switchover = Some(wanted);
             self.suspicion.tried_at = Some(now);
         }
+    }
+
+    /// The replica that is much slower than a healthy master, if it is the only one. Several hint at a common cause.
+    fn slow_replica(&self, step: &Step<'_>) -> Option<Straggler> {
+        let own = self.master_health()?;
+        if own.impairment.is_some() || !own.moves_when_slow {
+            return None;
+        }
+        let connected = self.members.iter().filter(|(_, member)| member.connected);
+        let mut slow = connected.filter_map(|(id, member)| {
+            let cause = member.health()?.impairment?;
+            cause.kind.is_slowness().then_some((*id, cause))
+        });
+        let (id, Impairment { kind, millis }) = slow.next()?;
+        // One long flush of the master must not bring the replica back.
+        let is_named = self.suspicion.straggler.is_some_and(|it| it.id == id);
+        let is_worse = is_named || own.delay_millis.saturating_mul(BETTER_FACTOR) <= millis;
+        let stands_out = is_worse && slow.next().is_none() && self.is_supervised(step.group);
+        stands_out.then_some(Straggler { id, kind })
+    }
+
+    /// Names a replica that has been slow for as long as a master may be.
+    pub(super) fn review_replicas(&mut self, step: &Step<'_>) {
+        let found = self.slow_replica(step);
+        let suspicion = &mut self.suspicion;
+        suspicion.slow_replica = found.map(|found| {
+            let known = suspicion.slow_replica.filter(|(id, _)| *id == found.id);
+            known.unwrap_or((found.id, step.now))
+        });
+        let since = suspicion.slow_replica.map(|(_, since)| since);
+        suspicion.straggler = found.filter(|_| is_old(since, step.now, SLOW_PATIENCE_MILLIS));
     }
 
     fn has_lasted(&self, step: &Step<'_>, cause: Impairment) -> bool {

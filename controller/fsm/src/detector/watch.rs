@@ -536,6 +536,7 @@ impl Watch {
         }
         self.review(step);
         self.review_health(step);
+        self.review_replicas(step);
         actions.extend(self.switch_over(step, round));
         self.lapse(step.now, round);
         if let Some(reason) = self.newly_lost.take() {

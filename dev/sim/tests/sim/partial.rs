@@ -175,16 +175,49 @@ fn a_person_can_force_an_election_past_a_master_whose_volume_hangs() {
 }
 
 #[test]
-fn a_slow_or_starved_master_is_replaced_within_a_minute() {
+fn a_slow_or_starved_master_is_replaced_and_delays_no_send_after_a_minute() {
     for (setup, partial) in [
         (PRODUCTION, SlowVolume(1000)),
         (PRODUCTION, Starved),
         (Setup::new(2, QUORUM), Starved),
+        (Setup::new(3, AckPolicy::AllInSync), Starved),
         (Setup::new(2, AckPolicy::Async), Starved),
     ] {
-        let counts = outcome(setup, &[(0, Impair(Master, partial))], 60_000);
+        let counts = outcome(setup, &[(0, Impair(Master, partial))], 70_000);
         assert_one_move_within(counts, 60_000);
+        assert!(counts.last_slow_send_at <= AT + 60_000);
     }
+}
+
+#[test]
+fn a_slow_replica_leaves_the_set_only_if_sends_wait_for_it_and_the_others_are_enough() {
+    let pair = Setup::new(2, QUORUM);
+    let strict_pair = Setup {
+        min_in_sync: 2,
+        ..pair
+    };
+    for (setup, partial, leaves) in [
+        (pair, Starved, true),
+        (Setup::new(3, AckPolicy::AllInSync), Starved, true),
+        (pair, SlowVolume(2500), false),
+        (strict_pair, Starved, false),
+        (PRODUCTION, Starved, false),
+    ] {
+        let healthy = outcome(setup, &[], 0).set_changes;
+        let counts = outcome(setup, &[(0, Impair(Replica(0), partial))], 40_000);
+        assert_eq!(counts.set_changes, healthy + 2 * u64::from(leaves));
+        let stays_slow = counts.last_slow_send_at > AT + 30_000;
+        assert_eq!(stays_slow, setup.min_in_sync == setup.members);
+    }
+}
+
+#[test]
+fn a_replica_that_left_for_slowness_takes_over_when_its_masters_volume_hangs() {
+    let faults = [
+        (0, Impair(Replica(0), Starved)),
+        (30_000, Impair(Master, HungVolume)),
+    ];
+    assert_one_move_within(outcome(Setup::new(2, QUORUM), &faults, 60_000), 50_000);
 }
 
 #[test]

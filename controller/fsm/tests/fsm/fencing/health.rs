@@ -134,3 +134,28 @@ fn a_stalled_master_stays_in_a_group_with_an_older_member() {
     let directive = world.member(1).answer.unwrap().directive.unwrap();
     assert_eq!(directive.lagging, None);
 }
+
+#[test]
+fn a_replica_is_named_to_its_master_while_it_alone_has_stayed_slow() {
+    let named_after = |world: &mut World, millis| {
+        world.run(millis);
+        let directive = world.member(1).answer.unwrap().directive.unwrap();
+        directive.straggler.map(|it| it.id.get())
+    };
+    let endings: [fn(&mut World); 4] = [
+        |world| world.health(2).impairment = None,
+        |world| world.health(3).impairment = Some(SLOW),
+        |world| world.health(1).impairment = Some(SLOW),
+        |world| world.health(1).moves_when_slow = false,
+    ];
+    for end in endings {
+        let mut world = World::new(QUORUM);
+        world.impair(2, SLOW);
+        assert_eq!(named_after(&mut world, 14_000), None);
+        assert_eq!(named_after(&mut world, 3000), Some(2));
+        world.health(1).delay_millis = SLOW.millis;
+        assert_eq!(named_after(&mut world, 2000), Some(2));
+        end(&mut world);
+        assert_eq!(named_after(&mut world, 2000), None);
+    }
+}

@@ -44,6 +44,15 @@ pub(super) enum OpenError {
     Refused(i32),
 }
 
+impl OpenError {
+    pub(super) fn is_timeout(&self) -> bool {
+        matches!(
+            self,
+            Self::Call(CallError::ConnectTimeout { .. } | CallError::Timeout { .. })
+        )
+    }
+}
+
 /// An open link.
 #[derive(Debug)]
 pub(super) struct Link {

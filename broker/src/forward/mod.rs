@@ -27,6 +27,8 @@ mod link;
 mod patience;
 mod relay;
 mod search;
+#[cfg(test)]
+mod tests;
 
 use std::{
     collections::HashMap,
@@ -92,6 +94,8 @@ pub(crate) struct Forwarding {
     pauses: Pauses,
     /// The master, as the other members report it to a broker that has no role.
     successor: Mutex<Option<String>>,
+    /// The address at which the last attempt to open a link timed out.
+    silent_master: Mutex<Option<String>>,
     last_use: Mutex<linger::LastUse>,
     pub(crate) counters: Counters,
 }
@@ -155,6 +159,7 @@ impl Forwarding {
             patience: Mutex::default(),
             pauses: Pauses::watch(),
             successor: Mutex::default(),
+            silent_master: Mutex::default(),
             last_use: Mutex::default(),
             counters: Counters::default(),
         }

@@ -20,8 +20,9 @@ use rmq_types::Backoff;
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 use super::{
-    Destination, Forwarding, Pending, count, destination, hold_limit, link::Link, may_wait,
-    patience,
+    Destination, Forwarding, Pending, count, destination, hold_limit,
+    link::{Link, OpenError},
+    may_wait, patience,
 };
 use crate::shared::{Call, Failure};
 
@@ -46,6 +47,8 @@ struct Relay {
     received: u64,
     calls: JoinSet<(u64, Result<Command, CallError>)>,
     link: Option<Link>,
+    /// The one attempt to open a link, with the address that it tries.
+    opening: JoinSet<(String, Result<Link, OpenError>)>,
     /// Since when the link has taken no more requests.
     retiring: Option<Instant>,
     /// No link is opened before this time.
@@ -70,6 +73,7 @@ pub(super) async fn run(
         received: 0,
         calls: JoinSet::new(),
         link: None,
+        opening: JoinSet::new(),
         retiring: None,
         retry_at: Instant::now(),
         retry: RETRY,
@@ -87,6 +91,7 @@ pub(super) async fn run(
         tokio::select! {
             biased;
             Some(Ok((number, outcome))) = relay.calls.join_next() => relay.finish(number, outcome),
+            Some(Ok((address, outcome))) = relay.opening.join_next() => relay.opened(address, outcome),
             pending = inbox.recv(), if connected => match pending {
                 Some(pending) => relay.receive(pending),
                 None => connected = false,
@@ -126,7 +131,8 @@ impl Relay {
         let unneeded = || self.last_request.elapsed() > IDLE_MAX || self.link.is_none();
         // The relay of a stopping broker counts its client among those that have not moved yet.
         let remembers = self.returns || self.is_stopping();
-        self.held.is_empty() && self.sent.is_empty() && !remembers && unneeded()
+        let is_idle = self.held.is_empty() && self.sent.is_empty() && self.opening.is_empty();
+        is_idle && !remembers && unneeded()
     }
 
     /// Sends the held requests where they belong now, or gives up those that have waited too long.
@@ -216,10 +222,29 @@ impl Relay {
     }
 
     async fn connect(&mut self, address: String) {
-        if self.link.is_some() || Instant::now() < self.retry_at {
+        if self.link.is_some() || !self.opening.is_empty() || Instant::now() < self.retry_at {
             return;
         }
-        match Link::open(&self.forwarding, &self.client, address).await {
+        let was_silent = self.forwarding.silent_master.lock().as_ref() == Some(&address);
+        let forwarding = Arc::clone(&self.forwarding);
+        let client = Arc::clone(&self.client);
+        let attempt = async move {
+            let outcome = Link::open(&forwarding, &client, address.clone()).await;
+            (address, outcome)
+        };
+        if was_silent {
+            // Requests can then be refused while their clients still have time for another group.
+            self.opening.spawn(attempt);
+        } else {
+            let (address, outcome) = attempt.await;
+            self.opened(address, outcome);
+        }
+    }
+
+    fn opened(&mut self, address: String, outcome: Result<Link, OpenError>) {
+        let is_silent = outcome.as_ref().is_err_and(OpenError::is_timeout);
+        *self.forwarding.silent_master.lock() = is_silent.then_some(address);
+        match outcome {
             Ok(link) => self.link = Some(link),
             Err(error) => {
                 tracing::debug!(%error, "cannot forward requests to the master");

@@ -40,7 +40,8 @@ impl Service<http::Request<Body>> for Front {
         let path = request.uri().path().strip_prefix('/');
         let method = path.and_then(|path| path.strip_prefix(Messaging::NAME));
         if method == Some("/ReceiveMessage") {
-            let (proxy, answer) = (Arc::clone(&self.proxy), self.messaging.call(request));
+            let proxy = Arc::clone(&self.proxy);
+            let answer = self.messaging.call(request);
             return Box::pin(async move { Ok(answer.await?.map(|body| counting(proxy, body))) });
         }
         if method.is_some_and(|method| method.starts_with('/')) {

@@ -8,6 +8,7 @@ use std::{sync::Arc, time::Duration};
 use rmq_net::dial::AddressMap;
 use rmq_net::{Asker, Client, ClientOptions, ClientSecurity, Credentials};
 use rmq_protocol::{
+    body::knows_no_route,
     header::{DecodeHeader, EncodeHeader},
     json::JsonError,
     remoting::{Command, ExtFields, response_code},
@@ -164,10 +165,16 @@ impl AdminClient {
         cmd: &Command,
     ) -> Result<(String, Command), NameServerError> {
         let mut causes = Vec::new();
+        let mut empty = None;
         let ask = |addr| self.exchange(addr, cmd.clone());
         let mut round = self.asker.in_turn(self.name_servers(), ask);
         while let Some((addr, outcome)) = round.next().await {
             match outcome {
+                // An empty server must not outrun a slow one that knows.
+                Ok(answer) if knows_no_route(cmd.code, &answer) => {
+                    round.ask_no_more();
+                    empty = Some((addr.to_owned(), answer));
+                }
                 Ok(answer) => return Ok((addr.to_owned(), answer)),
                 Err(cause) => {
                     tracing::debug!(%addr, %cause, "skipping an unreachable NameServer");
@@ -175,7 +182,7 @@ impl AdminClient {
                 }
             }
         }
-        Err(NameServerError::NoneAnswers {
+        empty.ok_or_else(|| NameServerError::NoneAnswers {
             addresses: self.name_servers.to_vec(),
             causes,
         })

@@ -210,6 +210,11 @@ impl<'a, T, E> Round<'a, T, E> {
         self.enough_at.get_or_insert_with(Instant::now);
     }
 
+    /// Leaves out the servers that were not asked yet. The others keep their full time.
+    pub fn ask_no_more(&mut self) {
+        self.unsent.clear();
+    }
+
     /// Whether the outcome of every server has been returned.
     #[must_use]
     pub fn is_complete(&self) -> bool {

@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rmq_net::{Asker, CallError, SendError};
-use rmq_protocol::body::{ClusterInfo, SubscriptionGroupConfig, TopicConfig, TopicRouteData};
+use rmq_protocol::body::{
+    ClusterInfo, SubscriptionGroupConfig, TopicConfig, TopicRouteData, knows_no_route,
+};
 use rmq_protocol::header::{DecodeHeader, EncodeHeader, GetRoute, GroupHeader, TopicHeader};
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use tokio::sync::watch;
@@ -67,7 +69,7 @@ struct Masters {
     lacking: bool,
 }
 
-/// How long to wait for the other masters once one has reported that a group does not exist.
+/// How long to wait for the other servers once one has reported that a topic or group does not exist.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Wait {
     Briefly,
@@ -137,25 +139,26 @@ impl Cluster {
         succeeded(answer)
     }
 
-    async fn ask_name_servers(&self, cmd: &Command) -> Result<Command, Refusal> {
+    async fn ask_name_servers(&self, cmd: &Command, wait: Wait) -> Result<Command, Refusal> {
         let mut last = Refusal::internal("no NameServer is known");
-        let mut refused = None;
+        let mut empty = None;
         let ask = |addr| self.exchange(addr, cmd.clone(), REQUEST_TIMEOUT);
         let mut round = self.asker.in_turn(&self.name_servers, ask);
         while let Some((_, outcome)) = round.next().await {
             match outcome {
-                Ok(answer) if answer.code == response_code::SUCCESS => return Ok(answer),
-                // One that has just started does not know every broker yet.
-                Ok(answer) if answer.code == response_code::TOPIC_NOT_EXIST => {
-                    round.have_enough();
-                    refused = Some(Refusal::of_answer(answer.code, answer.remark.as_deref()));
+                Ok(answer) if knows_no_route(cmd.code, &answer) => {
+                    if wait == Wait::Briefly {
+                        round.have_enough();
+                    }
+                    empty = Some(answer);
                 }
+                Ok(answer) if answer.code == response_code::SUCCESS => return Ok(answer),
                 Ok(answer) => last = Refusal::of_answer(answer.code, answer.remark.as_deref()),
                 Err(error) => last = Refusal::of_call(&error),
             }
         }
         let silence = || Refusal::internal(format!("no NameServer responds: {}", last.message));
-        Err(refused.unwrap_or_else(silence))
+        succeeded(Ok(empty.ok_or_else(silence)?))
     }
 
     /// Where a topic is.
@@ -210,7 +213,11 @@ impl Cluster {
             accept_standard_json_only: Some(true),
         };
         let cmd = request(request_code::GET_ROUTEINFO_BY_TOPIC, &header);
-        let answer = self.ask_name_servers(&cmd).await?;
+        let wait = match self.routes.latest(&topic) {
+            Some(_) => Wait::ForAll,
+            None => Wait::Briefly,
+        };
+        let answer = self.ask_name_servers(&cmd, wait).await?;
         let data = TopicRouteData::from_json(&answer.body).map_err(broken)?;
         if data.queue_datas.is_empty() {
             let text = format!("topic {topic} has no queues");
@@ -453,7 +460,7 @@ impl Cluster {
 
     async fn ask_masters(self: Arc<Self>) -> Result<Masters, Refusal> {
         let cmd = Command::request(request_code::GET_BROKER_CLUSTER_INFO);
-        let answer = self.ask_name_servers(&cmd).await?;
+        let answer = self.ask_name_servers(&cmd, Wait::ForAll).await?;
         let info = ClusterInfo::from_json(&answer.body).map_err(broken)?;
         let groups = info.broker_addr_table.len();
         let members = info.broker_addr_table.values();

@@ -403,7 +403,9 @@ impl Proxy {
 
     /// Acknowledges a message that no filter of its group wants.
     pub(crate) fn ack_unwanted(self: &Arc<Self>, owner: &Owner, topic: &str, handle: String) {
-        let (proxy, owner, topic) = (Arc::clone(self), owner.clone(), topic.to_owned());
+        let proxy = Arc::clone(self);
+        let owner = owner.clone();
+        let topic = topic.to_owned();
         self.tasks.spawn(async move {
             if let Err(refusal) = proxy
                 .ack(&Caller::Unrestricted, &owner, &topic, &handle)
@@ -419,7 +421,9 @@ impl Proxy {
 
     /// Moves a message that was delivered often enough to the dead letters.
     pub(crate) fn bury(self: &Arc<Self>, owner: &Owner, topic: &str, handle: String, id: String) {
-        let (proxy, owner, topic) = (Arc::clone(self), owner.clone(), topic.to_owned());
+        let proxy = Arc::clone(self);
+        let owner = owner.clone();
+        let topic = topic.to_owned();
         self.tasks.spawn(async move {
             let outcome = proxy
                 .to_dead_letters(&Caller::Unrestricted, &owner.group, &topic, &handle, &id)

@@ -141,7 +141,8 @@ pub(super) async fn sync(
     context: Context,
     request: SyncLiteSubscriptionRequest,
 ) -> Result<SyncLiteSubscriptionResponse, Refusal> {
-    let (limits, now) = (&proxy.options.limits, proxy.steady());
+    let limits = &proxy.options.limits;
+    let now = proxy.steady();
     let change = lite::change(context.client, request, limits.lite_topic_bytes_max)?;
     let terms = (proxy.cluster)
         .group_that(

@@ -82,7 +82,8 @@ pub(super) fn telling(command: Told) -> TelemetryCommand {
 impl Proxy {
     /// Tells the masters of a client's topics that it is there.
     pub(crate) fn register(self: &Arc<Self>, client: &str) {
-        let (proxy, client) = (Arc::clone(self), client.to_owned());
+        let proxy = Arc::clone(self);
+        let client = client.to_owned();
         self.tasks.spawn(async move { proxy.beat(&client).await });
     }
 
@@ -340,7 +341,8 @@ struct Asked {
 
 impl Peer for Asked {
     fn asked(&self, question: Command) -> Reply {
-        let (proxy, client) = (self.proxy.upgrade(), self.client.clone());
+        let proxy = self.proxy.upgrade();
+        let client = self.client.clone();
         Box::pin(async move {
             let proxy = proxy?;
             tracing::debug!(

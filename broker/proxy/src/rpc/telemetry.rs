@@ -134,7 +134,8 @@ impl Telemetry {
 
     /// Completes when the stream's user has lost its access, or one of these permissions.
     fn revoked(&self, needed: Vec<Permission>) -> impl Future<Output = Refusal> + use<> {
-        let (proxy, claim) = (Arc::clone(&self.proxy), self.channel.claim.clone());
+        let proxy = Arc::clone(&self.proxy);
+        let claim = self.channel.claim.clone();
         async move { proxy.access.revoked(claim.as_ref(), &needed).await }
     }
 
@@ -270,7 +271,8 @@ pub(super) async fn terminate(
         // Without a session here, only the group tells whether this was a lite consumer.
         let known = proxy.sessions.get(&owner.client);
         if known.is_none_or(|it| settings::is_lite(it.settings.client_type())) {
-            let (task, caller) = (Arc::clone(&proxy), context.caller);
+            let task = Arc::clone(&proxy);
+            let caller = context.caller;
             proxy.tasks.spawn(async move {
                 if let Err(refusal) = task.unsubscribe(&caller, &owner).await {
                     tracing::debug!(client = owner.client, %refusal, "cannot remove lite subscriptions");

@@ -215,3 +215,15 @@ async fn idle_clients_of_both_protocols_are_registered_with_a_new_master() {
         stage.fake.until(is_known).await;
     }
 }
+
+#[tokio::test]
+async fn the_masters_come_from_the_next_name_server_if_the_first_knows_none() {
+    let fake = Fake::new(&TWO_GROUPS);
+    fake.set(|state| state.empty_name_server = Some("ns:9876"));
+    let mut stage = Stage::before(fake, |options| {
+        options.name_servers.push("other:9876".into());
+    })
+    .await;
+    let _member = soon(Member::join(&mut stage.client, "c", consumer())).await;
+    stage.fake.until(second_knows_the_client).await;
+}

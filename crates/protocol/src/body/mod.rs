@@ -130,7 +130,7 @@ pub use retention::{RetentionPreview, RetentionReport, RetentionSource, TopicRet
 pub use roster::{Roster, RosterEntry, RosterGroup};
 pub use route::{
     BrokerData, BrokerMemberGroup, BrokerMemberGroupResponse, ClusterInfo, QueueData,
-    TopicRouteData,
+    TopicRouteData, knows_no_route,
 };
 pub use static_topic::{
     LogicQueueMappingItem, TopicQueueMappingDetail, TopicQueueMappingFile, TopicQueueMappingInfo,

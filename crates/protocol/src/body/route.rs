@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{TopicQueueMappingInfo, json_body};
+use crate::remoting::{Command, request_code, response_code};
 use crate::{json, order::QueueList};
 
 /// `TopicRouteData`, answer to code 105.
@@ -96,6 +97,25 @@ pub struct ClusterInfo {
     pub broker_addr_table: BTreeMap<String, BrokerData>,
     /// Names of broker groups by cluster.
     pub cluster_addr_table: BTreeMap<String, BTreeSet<String>>,
+}
+
+/// Whether a NameServer that has just started, or is cut from the brokers, would give this response to that request.
+#[must_use]
+pub fn knows_no_route(request: i32, response: &Command) -> bool {
+    /// No empty table is this long, so large ones are not parsed twice.
+    const EMPTY_BYTES_MAX: usize = 128;
+    let body = &response.body;
+    match request {
+        _ if response.code == response_code::TOPIC_NOT_EXIST => true,
+        _ if response.code != response_code::SUCCESS || body.len() > EMPTY_BYTES_MAX => false,
+        request_code::GET_BROKER_CLUSTER_INFO => {
+            ClusterInfo::from_json(body).is_ok_and(|it| it.broker_addr_table.is_empty())
+        }
+        request_code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER | request_code::GET_TOPICS_BY_CLUSTER => {
+            super::TopicList::from_json(body).is_ok_and(|it| it.topic_list.is_empty())
+        }
+        _ => false,
+    }
 }
 
 /// `BrokerMemberGroup`.

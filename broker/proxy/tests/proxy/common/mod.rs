@@ -131,6 +131,8 @@ pub(crate) struct State {
     pub frozen: Vec<&'static str>,
     /// The codes of the requests that went there.
     pub unanswered: Vec<i32>,
+    /// The NameServer that lists no broker.
+    pub empty_name_server: Option<&'static str>,
     /// The group that has none of the topics.
     pub unrelated: Option<&'static str>,
     /// Pops that found nothing return at once.
@@ -534,6 +536,10 @@ impl Upstream for Fake {
             if self.state().frozen.contains(&addr) {
                 self.set(|state| state.unanswered.push(code));
                 return std::future::pending().await;
+            }
+            if code == req::GET_BROKER_CLUSTER_INFO && self.state().empty_name_server == Some(addr)
+            {
+                return Ok(Command::success(0).with_body(ClusterInfo::default().to_json()));
             }
             // What a broker gets has gone over a wire: names are text.
             let answer = tokio::time::timeout(within, self.answer(addr, cmd)).await;

@@ -29,7 +29,7 @@ pub(crate) const NAMES: [&str; 4] = [PULLS, "cost: quorum sends", COPY, SCRUB];
 const PULLS: &str = "cost: cached pulls";
 const COPY: &str = "cost: latency during a copy";
 const SCRUB: &str = "cost: latency during the scrub";
-const BUILDS: [&str; 2] = [crate::results::EARLIER, crate::results::OURS];
+pub(crate) const BUILDS: [&str; 2] = [crate::results::EARLIER, crate::results::OURS];
 
 pub(crate) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
     match name {
@@ -40,7 +40,7 @@ pub(crate) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
 }
 
 /// Measures the reference (0) and the other side (1) in turn.
-fn in_turn(
+pub(crate) fn in_turn(
     name: &str,
     sides: [&'static str; 2],
     goal: Goal,
@@ -56,7 +56,12 @@ fn in_turn(
 }
 
 /// One figure of a load on the group's master.
-fn run(options: &Options, group: &Group, load: &str, figure: Figure) -> anyhow::Result<f64> {
+pub(crate) fn run(
+    options: &Options,
+    group: &Group,
+    load: &str,
+    figure: Figure,
+) -> anyhow::Result<f64> {
     bench(&group.master()?.addr, load, options.window())?.figure(figure)
 }
 
@@ -68,7 +73,7 @@ fn paced(options: &Options, group: &Group) -> anyhow::Result<String> {
 }
 
 /// A group of three with default settings.
-fn start(binary: &Path) -> anyhow::Result<Group> {
+pub(crate) fn start(binary: &Path) -> anyhow::Result<Group> {
     let root = tempfile::tempdir().context("no temporary folder")?;
     let path = root.path().join("manifest.yaml");
     std::fs::write(&path, manifest("brokers: {groups: 1, replicasPerGroup: 2}"))?;

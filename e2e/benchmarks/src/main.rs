@@ -14,6 +14,7 @@ mod durability;
 mod earlier;
 mod failover;
 mod gaps;
+mod health;
 mod idle;
 mod jit;
 mod laptop;
@@ -101,6 +102,8 @@ fn scenarios() -> Vec<Scenario> {
     add(&quotas::NAMES, Some(2), One(quotas::measure));
     add(&durability::NAMES, Some(2), One(durability::measure));
     add(&["cost: failover"], None, Several(durability::failovers));
+    add(&[health::SENDS], Some(2), One(health::sends));
+    add(&[health::IDLE], Some(20), One(health::idle));
     add(&archive::NAMES, Some(10), Several(archive::measure));
     add(&["archive: size"], None, Several(archive::measure));
     add(&retention::NAMES, None, Several(retention::measure));

@@ -9,7 +9,7 @@ mod load;
 mod nats;
 mod rocketmq;
 mod servers;
-mod threads;
+pub(crate) mod threads;
 
 use crate::options::{Options, System};
 use crate::record::Record;

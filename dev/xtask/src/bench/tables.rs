@@ -137,6 +137,12 @@ const SECTIONS: &[Section] = &[
         &[MessagesPerSecond, P99Micros, PauseMillis],
     ),
     (
+        "health",
+        "The cost of watching health",
+        "A group of three, beside a build that does not detect [stalls](failures/stalls.md). Idle CPU includes NameServers and controllers.",
+        &[MessagesPerSecond, CorePercent],
+    ),
+    (
         "archive",
         "The archive",
         "One broker with an [archive](operate/backup.md) in MinIO on the same host.",

@@ -15,9 +15,9 @@ use std::process::Command;
 const ROUNDING: f64 = 0.02;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Thread {
+pub(crate) struct Thread {
     pub(super) name: String,
-    pub(super) seconds: f64,
+    pub(crate) seconds: f64,
     pub(super) wake_ups: f64,
 }
 
@@ -46,13 +46,13 @@ impl Thread {
 }
 
 /// The counters of one process at one moment.
-pub(super) struct Reading {
+pub(crate) struct Reading {
     seconds: f64,
     threads: BTreeMap<OsString, Thread>,
 }
 
 impl Reading {
-    pub(super) fn of(pid: u32) -> anyhow::Result<Self> {
+    pub(crate) fn of(pid: u32) -> anyhow::Result<Self> {
         let tasks = std::fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
         let threads = tasks.filter_map(|it| Some((it.file_name(), Thread::read(&it.path())?)));
         Ok(Self {
@@ -62,7 +62,7 @@ impl Reading {
     }
 
     /// What was spent since an earlier reading. Threads of one name are added up, and get `process` before it.
-    pub(super) fn since(&self, earlier: &Self, process: &str) -> Vec<Thread> {
+    pub(crate) fn since(&self, earlier: &Self, process: &str) -> Vec<Thread> {
         let mut sums = BTreeMap::<&str, (f64, f64)>::new();
         for (id, now) in &self.threads {
             let before = earlier.threads.get(id).cloned().unwrap_or_default();

@@ -36,6 +36,11 @@ pub fn quota_baseline_binary() -> anyhow::Result<PathBuf> {
     binary(FORMAT_3, Profile::Release)
 }
 
+/// The release build that the cost of health reports is compared with: the last without them.
+pub fn health_baseline_binary() -> anyhow::Result<PathBuf> {
+    binary(RELEASE_0_3, Profile::Release)
+}
+
 /// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1), `E2E_FORMAT_<N>_BIN` or `E2E_RELEASE_0_3_BIN` names
 /// a ready one.
 pub(in crate::suite) fn binary(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {

@@ -146,7 +146,7 @@ pub(super) fn sigterm(kind: Kind) -> anyhow::Result<String> {
 }
 
 /// Fails if a master was elected during `play`, or before the group had settled again.
-fn without_election(
+pub(super) fn without_election(
     rig: &Rig,
     play: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<String> {

@@ -4,6 +4,7 @@
 //! fault lasts until its outcome has been seen. Times are printed, and only their generous bounds are judged.
 
 mod cases;
+mod overload;
 mod stage;
 
 use super::durability::stall::{Peers, Stall};
@@ -93,6 +94,16 @@ pub(super) const TESTS: &[(&str, Kind, Play)] = &[
         "pair: stalls of two seconds cause no election",
         Pair,
         cases::short_stalls,
+    ),
+    (
+        "production: ten minutes at full load beside busy loops cause no election",
+        Production,
+        overload::run,
+    ),
+    (
+        "pair: ten minutes at full load beside busy loops cause no election",
+        Pair,
+        overload::run,
     ),
     (
         "pair: clients start through the proxy while a NameServer is frozen",

@@ -55,7 +55,8 @@ fn users_topics(tables: &Tables) -> Vec<Arc<TopicConfig>> {
 /// What memory knows of these topics.
 fn listed(features: &Features, topics: &[Arc<TopicConfig>]) -> Vec<TopicRetention> {
     let settings = features.shared.settings.get();
-    let (usages, now) = (features.archive.usages(), features.shared.agreed());
+    let usages = features.archive.usages();
+    let now = features.shared.agreed();
     let describe = |config: &Arc<TopicConfig>| {
         let (name, attributes) = (&config.topic_name, &config.attributes);
         let in_force = retention::in_force(name, attributes, &settings);

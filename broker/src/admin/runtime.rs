@@ -138,6 +138,7 @@ fn times(shared: &Shared, table: &mut Table) {
     for (key, value) in clock::runtime(&shared.process.clock) {
         table.put(key, value);
     }
+    table.put("volumeWaitMillis", shared.volume_wait().as_millis());
     table.put("bootTimestamp", shared.process.started_at.millis());
     table.put(
         "runtime",

@@ -22,7 +22,8 @@ pub(super) struct LeftGroup {
 
 impl Archive {
     fn left_groups(&self) -> BTreeMap<String, LeftGroup> {
-        let (settings, now) = (self.shared.settings.get(), self.shared.agreed().cutoff(0));
+        let settings = self.shared.settings.get();
+        let now = self.shared.agreed().cutoff(0);
         let mut left = self.table.memory().left;
         left.retain(|_, it| it.retains_until > now && !settings.gives_up(&it.url));
         left

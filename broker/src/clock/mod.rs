@@ -19,7 +19,7 @@ const ROUNDS_CALM: u32 = 60;
 /// The same after the start, and while the time is in doubt.
 const ROUNDS_IN_DOUBT: u32 = 10;
 
-/// Asks the other servers first if the record does not speak for the host's clock, so that no stamp is wrong.
+/// Asks the other servers first, so that no stamp is wrong.
 pub(crate) async fn start(
     host: Arc<dyn Clock>,
     settings: &Settings,
@@ -28,9 +28,6 @@ pub(crate) async fn start(
 ) -> AgreedClock {
     let record = RecordFile::of(settings).read();
     let alone = AgreedClock::start(Arc::clone(&host), record, &[]);
-    if !alone.agreement().is_unchecked() {
-        return alone;
-    }
     let client = Client::secured(tls.client_security());
     let witnesses = witnesses::ask(&client, &alone, settings, members).await;
     AgreedClock::start(host, record, &witnesses)

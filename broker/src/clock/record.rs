@@ -1,6 +1,6 @@
 //! The file in which a broker remembers how late it was.
 //!
-//! **Invariant:** a file that is missing, damaged or old stops no broker. It only delays expiry after a start.
+//! **Invariant:** a file that is missing, damaged or old stops no broker. The newest message stands in for it.
 
 use std::path::PathBuf;
 

@@ -113,7 +113,7 @@ fn admit(lite: &Lite, call: &Call<'_>) -> Result<Poll, Failure> {
         (as_pop(call.decode()?), None)
     } else {
         let header: PopLiteMessage<'_> = call.decode()?;
-        if is_late(now, header.born_time, header.poll_time) {
+        if is_late(now, shared.poll_born(header.born_time), header.poll_time) {
             let remark =
                 "the pop arrived after its polling time; check the client's clock and the network";
             return Err(Failure::new(response_code::POLLING_TIMEOUT, remark));
@@ -124,7 +124,7 @@ fn admit(lite: &Lite, call: &Call<'_>) -> Result<Poll, Failure> {
     check_client_id(&header.client_id)?;
     let namespace = namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
     let millis = header.poll_time.min(POLL_MILLIS_MAX);
-    let deadline = match polls::patience(now, header.born_time, millis) {
+    let deadline = match polls::patience(now, shared.poll_born(header.born_time), millis) {
         polls::Patience::Until(until) if !shared.role.is_stopping() => Some(lite.instant(until)),
         _ => None,
     };

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use rmq_protocol::{body::DataVersion, retention::Retention};
-use rmq_types::Timestamp;
+use rmq_types::{AgreedTime, Timestamp};
 
 use crate::shared::{
     Shared,
@@ -45,6 +45,7 @@ impl Search {
         }
         let now = shared.agreed();
         let log_begins = shared.store.earliest_time().map(Timestamp::millis);
+        let log_begins = log_begins.filter(|at| !now.is_future(*at));
         for (topic, retention) in &self.topics {
             let cutoff = retention.cutoff(now);
             if self.done.get(topic) == Some(&(cutoff, generation)) {
@@ -53,7 +54,7 @@ impl Search {
             let starts = if log_begins >= Some(cutoff) {
                 QueueStarts::new()
             } else {
-                starts_of(shared, topic, cutoff)
+                starts_of(shared, topic, now, cutoff)
             };
             if shared.reads.starts.set(topic, starts, generation) {
                 self.done.insert(topic.clone(), (cutoff, generation));
@@ -79,13 +80,13 @@ impl Search {
     }
 }
 
-fn starts_of(shared: &Shared, topic: &str, cutoff: i64) -> QueueStarts {
+fn starts_of(shared: &Shared, topic: &str, now: AgreedTime, cutoff: i64) -> QueueStarts {
     let (store, known) = (&shared.store, shared.reads.starts.of(topic));
     let start_of = |queue: u32| {
         let bounds = store.queue_bounds(topic, queue)?;
         let is_expired = |index| {
-            let stored = store.store_time_of(topic, queue, index);
-            stored.map(|time| time.millis() < cutoff)
+            let stored = store.store_time_of(topic, queue, index)?.millis();
+            (!now.is_future(stored)).then_some(stored < cutoff)
         };
         let guess = known.get(&queue).copied();
         let start = first_retained(bounds.min..bounds.next, guess, is_expired);
@@ -95,7 +96,7 @@ fn starts_of(shared: &Shared, topic: &str, cutoff: i64) -> QueueStarts {
     queues.filter_map(start_of).collect()
 }
 
-/// Two reads confirm a `guess` that still holds. `is_expired` gives `None` for a message that cannot be read.
+/// Two reads confirm a `guess` that still holds. `is_expired` gives `None` for a message whose age is unknown.
 fn first_retained(
     queue: Range<i64>,
     guess: Option<i64>,

@@ -227,7 +227,7 @@ impl Service for Server {
 
     fn is_blocked(&self) -> bool {
         let shared = &self.features.shared;
-        shared.is_append_overdue(&shared.settings.get())
+        shared.is_append_overdue(&shared.settings.get(), shared.now())
             || shared.role.member().is_some_and(|it| it.is_stalled())
     }
 

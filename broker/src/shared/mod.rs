@@ -207,6 +207,19 @@ impl Shared {
         self.process.clock.now()
     }
 
+    /// When a client made a poll, or 0 for unknown while this broker's time may not be that of its clients.
+    pub(crate) fn poll_born(&self, born_time: i64) -> i64 {
+        let is_comparable = born_time > 0 && !self.process.clock.agreement().is_in_doubt();
+        if is_comparable { born_time } else { 0 }
+    }
+
+    /// For how long the current flush or append has waited. Waits for no disk.
+    pub(crate) fn volume_wait(&self) -> Duration {
+        let appending = self.store.appending_for(self.now()).unsigned_abs();
+        let flushing = self.store.flush_times().waiting;
+        flushing.max(Duration::from_millis(appending))
+    }
+
     /// Why the volume cannot be written or read now, if it cannot. Waits for no disk.
     pub(crate) fn storage_fault(&self) -> Option<String> {
         self.store
@@ -215,8 +228,8 @@ impl Shared {
     }
 
     /// Whether an append has blocked its thread for so long that other sends are refused.
-    pub(crate) fn is_append_overdue(&self, settings: &Settings) -> bool {
-        self.store.appending_for(self.now()) > settings.append_busy_timeout.get()
+    pub(crate) fn is_append_overdue(&self, settings: &Settings, now: Timestamp) -> bool {
+        self.store.appending_for(now) > settings.append_busy_timeout.get()
     }
 
     /// Whether the list of members is known and as long as `expectedMembers` says. While it is not, a member
@@ -244,7 +257,7 @@ impl Shared {
 
     /// Puts topics and tells the NameServers; waits for both. Not on an io thread.
     pub(crate) fn put_topics(&self, mut topics: Vec<TopicConfig>) -> Result<(), PersistError> {
-        self.change_topics(|| {
+        self.change_topics(registrar::ANNOUNCE_WAIT, || {
             for topic in &mut topics {
                 self.tables.carry_order(topic);
             }
@@ -257,7 +270,7 @@ impl Shared {
     pub(crate) fn add_topic(&self, topic: TopicConfig) -> Result<(), Failure> {
         self.role.check_tables_complete()?;
         let topics = self.tables.topics();
-        Ok(self.change_topics(|| {
+        Ok(self.change_topics(registrar::BRIEF_ANNOUNCE_WAIT, || {
             let adds_queues = !topics.contains(&topic.topic_name)
                 && self.start_new_queues(std::slice::from_ref(&topic))?;
             Ok((topics.put_if_absent(topic, self.now())?, adds_queues))
@@ -266,6 +279,7 @@ impl Shared {
 
     fn change_topics(
         &self,
+        announce_wait: Duration,
         change: impl FnOnce() -> Result<(Option<Changed>, bool), PersistError>,
     ) -> Result<(), PersistError> {
         // One that is being deleted is made anew only when its messages are gone.
@@ -283,7 +297,7 @@ impl Shared {
             .registrar
             .announce(changed.names, changed.version);
         drop(writing);
-        announcement.wait();
+        announcement.wait(announce_wait);
         Ok(())
     }
 

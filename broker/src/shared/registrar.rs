@@ -18,7 +18,9 @@ use tokio::sync::mpsc;
 const ASKS_MAX: usize = 4096;
 
 /// How long a topic change waits for the NameServers.
-const ANNOUNCE_WAIT: Duration = Duration::from_secs(3);
+pub(super) const ANNOUNCE_WAIT: Duration = Duration::from_secs(3);
+/// The same for a topic that a send or a heartbeat creates, whose client gives up after 3 s.
+pub(super) const BRIEF_ANNOUNCE_WAIT: Duration = Duration::from_secs(1);
 
 /// A NameServer whose computer acknowledges nothing for so long is dialled anew: it hears of this broker
 /// soon after the network is whole again.
@@ -51,8 +53,8 @@ pub(crate) struct Announcement {
 
 impl Announcement {
     /// Waits for the NameServers' answers. Not on an io thread.
-    pub(crate) fn wait(self) {
-        if self.answered.recv_timeout(ANNOUNCE_WAIT) == Err(RecvTimeoutError::Timeout) {
+    pub(crate) fn wait(self, limit: Duration) {
+        if self.answered.recv_timeout(limit) == Err(RecvTimeoutError::Timeout) {
             tracing::warn!("the NameServers did not confirm a topic change in time");
         }
     }

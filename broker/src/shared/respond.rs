@@ -43,11 +43,13 @@ impl Shared {
             _ => self.settings.get().wait_time_mills_in_admin_queue.get(),
         };
         let charge = self.hold_request(&kept.call())?;
-        let (shared, queued_at) = (Arc::clone(self), self.steady());
+        let shared = Arc::clone(self);
+        let queued_at = self.steady();
         self.process
             .workers
             .run_holding(self.worker_bounds(&kept), move || {
-                let (call, waited) = (kept.call(), shared.steady().since(queued_at));
+                let call = kept.call();
+                let waited = shared.steady().since(queued_at);
                 let answer = if waited > longest {
                     Err(Failure::waited_too_long(
                         waited,

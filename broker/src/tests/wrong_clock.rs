@@ -11,6 +11,7 @@ use super::{
     TestBroker,
     archive::rig::{FILE, TestArchive, fill, flush},
     ok,
+    pop_client::{ASK, Ask, request},
     retention::compaction::{COUNT, compacted, with_history},
 };
 
@@ -176,4 +177,38 @@ async fn delay_levels_keep_their_time_through_a_step_and_the_metrics_show_it() {
         let seconds: i64 = line.unwrap().rsplit(' ').next().unwrap().parse().unwrap();
         assert!(seconds.abs_diff(error / 1000) <= 1, "{seconds}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_and_a_message_from_a_clock_that_was_ahead_keep_nothing_that_follows_them() {
+    let mut broker = with_brief_topic().await;
+    broker.meet_clock_error(Meets::Starting, YEAR).await;
+    ok(broker.send("Brief", "from the future").await);
+    broker.meet_clock_error(Meets::Starting, 0).await;
+    ok(broker.send("Brief", "later").await);
+    fill(&broker, 2).await;
+    let ahead = SystemTime::now() + Duration::from_millis(YEAR.unsigned_abs());
+    let first = broker.folder().join(format!("commitlog/{:020}", 0));
+    fs::File::open(first).unwrap().set_modified(ahead).unwrap();
+
+    broker.let_pass(Duration::from_hours(7));
+    assert_eq!(broker.after_expiry().await, (Vec::new(), 0));
+    broker.let_pass(Duration::from_hours(66));
+    eventually("the log expires", async || {
+        broker.after_expiry().await.1 > 0
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pops_are_served_at_once_after_the_clock_of_broker_and_client_was_set_back() {
+    let broker = with_brief_topic().await;
+    ok(broker.send("T", "x").await);
+    broker.set_clock_error(-HOUR);
+    broker.let_pass(Duration::from_secs(1));
+    let ask = Ask {
+        born: broker.now() - HOUR,
+        ..ASK
+    };
+    ok(broker.call(request(&ask)).await);
 }

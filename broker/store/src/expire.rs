@@ -228,8 +228,9 @@ fn hour_of_day(core: &Core) -> u8 {
 /// `path` is that of the oldest file.
 fn is_expired(core: &Core, path: &std::path::Path, reserved_for: Duration) -> bool {
     let now = core.clock.agreed();
-    let written_at = if now.trusts_file_times() {
-        modified_at(path)
+    let modified = modified_at(path);
+    let written_at = if now.trusts_file_times() && !modified.is_some_and(|at| now.is_future(at)) {
+        modified
     } else {
         Some(succeeded_at(core, now))
     };

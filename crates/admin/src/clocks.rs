@@ -40,7 +40,7 @@ fn trouble(runtime: &BrokerRuntime) -> Option<String> {
         ""
     };
     Some(format!(
-        "is {seconds} s {side}{effect}; check the time service of its host"
+        "is {seconds} s {side}{effect}; check the time service of its host, and then those of the other servers"
     ))
 }
 

@@ -107,7 +107,9 @@ impl MemberView {
 
 impl GroupView {
     fn stalled_master(&self) -> Option<Problem<'_>> {
-        let master = self.members.iter().find(|member| member.is_elected)?;
+        let elected = self.members.iter().find(|member| member.is_elected);
+        // Without the controllers, members have the ids of the routes.
+        let master = elected.or_else(|| self.members.iter().find(|member| member.id == 0))?;
         Some(Problem::StalledMaster(self, master, master.stall()?))
     }
 

@@ -25,6 +25,8 @@ pub struct BrokerRuntime {
     pub clock_skew_millis: i64,
     /// Whether nothing expires by that clock, because no other has confirmed it.
     pub clock_unconfirmed: bool,
+    /// For how long its current flush or append has waited.
+    pub volume_wait_millis: i64,
     /// Messages stored per second, over the last 10 s.
     pub in_tps: Option<f64>,
     /// Messages delivered per second, over the last 10 s.
@@ -113,6 +115,7 @@ impl From<&KvTable> for BrokerRuntime {
             rmq_commit: owned("rmqCommit"),
             started_at: number("bootTimestamp"),
             stopping: is("brokerActive", "false"),
+            volume_wait_millis: count("volumeWaitMillis"),
             clock_skew_millis: count("clockSkewMillis"),
             clock_unconfirmed: is("clockUnconfirmed", "true"),
             in_tps: first("putTps"),

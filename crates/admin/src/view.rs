@@ -6,9 +6,12 @@
 //! **Invariant:** pure. An expected group or member is listed whether or not it responds.
 
 use rmq_protocol::body::{MemberLog, Waiting};
-use rmq_types::health::Impairment;
+use rmq_types::health::{Impairment, ImpairmentKind};
 
 use crate::{Cause, Fault, GroupSight, MemberSight, Survey};
+
+/// A volume counts as hung after this wait, even if no controller reports it. The alert has the same limit.
+const HUNG_MILLIS: u64 = 10_000;
 
 /// How a group or a cluster is doing, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -293,6 +296,9 @@ impl MemberView {
         let runtime = group.runtime_at(addr);
         let storage_fault = runtime.and_then(|it| it.storage_fault.as_deref());
         let damaged_ranges = runtime.map_or(0, |it| it.damaged_ranges);
+        let millis = runtime.map_or(0, |it| it.volume_wait_millis.unsigned_abs());
+        let kind = ImpairmentKind::HungVolume;
+        let hang = (millis >= HUNG_MILLIS).then_some(Impairment { kind, millis });
         Self {
             id,
             addr: addr.to_owned(),
@@ -300,7 +306,7 @@ impl MemberView {
             in_sync: None,
             fault: Fault::of(log.map(|log| log.trust), storage_fault, damaged_ranges),
             is_elected: false,
-            impairment: log.and_then(|log| log.impairment),
+            impairment: log.and_then(|log| log.impairment).or(hang),
         }
     }
 }
@@ -369,6 +375,18 @@ mod tests {
             Problem::MembersMissing(&view.groups[0], 1),
         ];
         assert_eq!(view.problems(), wanted);
+    }
+
+    #[test]
+    fn a_master_whose_volume_hangs_is_a_problem_without_any_controller() {
+        let mut survey = survey();
+        let runtime = survey.groups[0].members[0].runtime.as_mut().unwrap();
+        runtime.volume_wait_millis = 12_000;
+        let view = ClusterView::of(&survey);
+        let [Problem::StalledMaster(_, _, stall)] = view.problems()[..] else {
+            panic!("{:?}", view.problems());
+        };
+        assert_eq!(stall.describe("a"), "flushes on a have hung for 12 s");
     }
 
     #[test]

@@ -38,7 +38,7 @@ const LAST_PART: i64 = 8;
 const DAY_SECONDS: i64 = 86_400;
 
 /// Name, condition, for how long, severity, and what it means.
-const ALERTS: [(&str, Condition, &str, &str, &str); 38] = [
+const ALERTS: [(&str, Condition, &str, &str, &str); 39] = [
     (
         "RocketMQPodDown",
         Pod("up", "== 0"),
@@ -124,6 +124,13 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 38] = [
         "1m",
         "critical",
         "{{ $labels.pod }} runs, but is cut off from servers that it needs ({{ $labels.kind }})",
+    ),
+    (
+        "RocketMQClockUnconfirmed",
+        Pod("rocketmq_clock_unconfirmed", "== 1"),
+        "15m",
+        "warning",
+        "the clock of {{ $labels.pod }} disagrees with those of the other servers",
     ),
     (
         "RocketMQMemberSlow",

@@ -2,8 +2,6 @@
 //!
 //! **Invariant:** nothing here waits for the disk, or for a lock whose holder may.
 
-use std::time::Duration;
-
 use rmq_types::health::ImpairmentKind;
 
 use crate::{
@@ -13,7 +11,6 @@ use crate::{
 
 pub(super) fn render(page: &mut Page, shared: &Shared) {
     let flushes = shared.store.flush_times();
-    let appending = shared.store.appending_for(shared.now()).unsigned_abs();
     page.counter(
         "rocketmq_store_flushes_total",
         "Number of finished flushes of the commit log, including the probes of an idle volume.",
@@ -27,10 +24,7 @@ pub(super) fn render(page: &mut Page, shared: &Shared) {
     page.gauge(
         "rocketmq_store_volume_wait_seconds",
         "Time for which the current flush or append has waited, or 0 if there is none.",
-        flushes
-            .waiting
-            .max(Duration::from_millis(appending))
-            .as_secs_f64(),
+        shared.volume_wait().as_secs_f64(),
     );
     let Some(replication) = shared.role.member() else {
         return;

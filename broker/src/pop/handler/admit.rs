@@ -49,7 +49,8 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
     }
     let mut header: PopMessage<'_> = call.decode()?;
     let namespace = namespace::pair(shared, call, &mut header.topic, &mut header.consumer_group);
-    check_late(pops, header.born_time, header.poll_time)?;
+    let born = shared.poll_born(header.born_time);
+    check_late(pops, born, header.poll_time)?;
     let Some((topic, group)) = check(
         shared,
         call,
@@ -94,7 +95,7 @@ pub(super) fn admit(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Fa
     };
     Ok(Some(Admitted {
         wish,
-        born: header.born_time,
+        born,
         poll_millis: header.poll_time,
     }))
 }
@@ -121,7 +122,7 @@ fn notification(pops: &Pops, call: &Call<'_>) -> Result<Option<Admitted>, Failur
     };
     Ok(Some(Admitted {
         wish,
-        born: header.born_time,
+        born: shared.poll_born(header.born_time),
         poll_millis: header.poll_time,
     }))
 }

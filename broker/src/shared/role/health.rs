@@ -53,10 +53,11 @@ impl Replication {
             return;
         }
         if let Some(reason @ (NotWritable::Stalled | NotWritable::Deposed)) = self.refusal() {
-            self.release(shared);
+            // `release` would also take the locks of the features, whose holders may wait for the disk.
+            let parked = &shared.writes.parked;
+            commit::answer_parked(shared, parked.take_durable(self.acknowledged()));
             let code = response_code::SERVICE_NOT_AVAILABLE;
-            let waiting = shared.writes.parked.drain();
-            commit::refuse_parked(&shared.stats, waiting, code, &reason.to_string());
+            commit::refuse_parked(&shared.stats, parked.drain(), code, &reason.to_string());
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Deciding which time counts. Each clock is held as its offset from the monotonic one, which only a step changes.
 //!
 //! **Invariant:** the time that is certain leaps forward only when most other clocks agree, or when the host's clock
-//! has run for [`WAIT_MILLIS`] without a step and without being outvoted.
+//! has run for [`WAIT_MILLIS`] without a large step and without being outvoted.
 
 use std::fmt;
 
@@ -172,8 +172,10 @@ pub struct Agreement {
     others: Option<i64>,
     trust: Trust,
     has_record: bool,
-    /// The start, the host's last step, or the last time that it was outvoted.
+    /// The start, the step that began the doubt, or the last time that it was outvoted.
     waits_since: Moment,
+    /// The last clocks that responded rejected the host's. Losing sight of them does not make it right.
+    is_rejected: bool,
     reviewed_at: Moment,
     stamps: Stamps,
 }
@@ -198,6 +200,7 @@ impl Agreement {
             },
             has_record: record.is_some(),
             waits_since: at,
+            is_rejected: false,
             reviewed_at: at,
             stamps: Stamps::default(),
         };
@@ -237,13 +240,26 @@ impl Agreement {
         let for_host = Votes::count(witnesses, |it| {
             agree(it, self.host) && it.abs_diff(self.host) <= it.abs_diff(self.offset)
         });
+        // A host that resumes from a snapshot continues its record, and is wrong all the same.
+        let is_overruled = others.is_some_and(|others| {
+            !agree(others, self.offset)
+                && Votes::count(witnesses, |it| agree(it, others)).overrules()
+        });
+        if self.trust == Trust::Plausible && for_host.is_minority() && is_overruled {
+            self.trust = Trust::Unchecked;
+        }
         let is_outvoted = for_host.is_minority() && (self.is_in_doubt() || self.is_unchecked());
+        if others.is_some() {
+            self.is_rejected = is_outvoted;
+        }
+        let has_lasted =
+            !self.is_rejected && self.reviewed_at.since(self.waits_since) >= WAIT_MILLIS;
         if let Some(others) = others.filter(|_| is_outvoted) {
             self.waits_since = self.reviewed_at;
             if self.is_unchecked() {
                 self.turn_to(others, witnesses);
             }
-        } else if for_host.confirms() || self.reviewed_at.since(self.waits_since) >= WAIT_MILLIS {
+        } else if for_host.confirms() || has_lasted {
             self.move_to(self.host);
             self.settle();
         } else if for_host.is_majority() && self.is_unchecked() && !self.is_in_doubt() {
@@ -257,7 +273,11 @@ impl Agreement {
     fn note_host(&mut self, host: i64) {
         self.stamps.doubts_file_times |= !agree(host, self.offset);
         if is_step(host, self.host) {
-            self.waits_since = self.reviewed_at;
+            // A time service that keeps adjusting a clock must not prolong the wait for ever.
+            if !self.is_in_doubt() || !agree(host, self.host) {
+                self.waits_since = self.reviewed_at;
+                self.is_rejected = false;
+            }
             // A guess has no better claim than what looks like its correction.
             let is_corrected = |floor: &i64| host < self.offset || self.host < *floor;
             if let Some(floor) = self.floor.filter(is_corrected) {
@@ -276,7 +296,7 @@ impl Agreement {
         if !agree(others, self.offset) {
             self.floor = Some(self.floor.unwrap_or(self.offset).min(others));
         }
-        if votes.is_majority() && votes.ayes > 1 && is_step(others, self.offset) {
+        if votes.overrules() && is_step(others, self.offset) {
             self.move_to(others);
         }
         if votes.confirms() && agree(others, self.offset) {
@@ -379,6 +399,11 @@ impl Votes {
 
     const fn is_minority(self) -> bool {
         self.ayes * 2 < self.all
+    }
+
+    /// Whether they outweigh the clock of the server that asks.
+    const fn overrules(self) -> bool {
+        self.is_majority() && self.ayes > 1
     }
 
     const fn confirms(self) -> bool {

@@ -109,11 +109,33 @@ fn a_step_counts_at_once_if_most_others_agree_and_never_if_most_disagree() {
 }
 
 #[test]
+fn a_clock_that_was_outvoted_does_not_win_in_a_partition() {
+    let mut server = Server::settled(&[RIGHT, RIGHT]);
+    server.error = YEAR;
+    server.run(MINUTE);
+    server.others.clear();
+    server.run(HOUR);
+    assert_eq!(server.time().cutoff(0), server.truth);
+}
+
+#[test]
+fn small_steps_do_not_prolong_the_wait_after_a_large_one() {
+    let mut server = Server::settled(&[]);
+    server.error = 8 * HOUR;
+    for _ in 0..WAIT / MINUTE {
+        server.error += 1000;
+        server.run(MINUTE);
+    }
+    assert_eq!(server.time().stamp(), server.truth + server.error);
+}
+
+#[test]
 fn a_server_that_starts_with_a_wrong_clock_takes_the_time_of_two_others() {
     for error in ERRORS {
         for record in [
             None,
             Some(ClockRecord::at(Timestamp::from_millis(49 * YEAR))),
+            Some(ClockRecord::at(Timestamp::from_millis(50 * YEAR + error))),
         ] {
             let server = Server::start(50 * YEAR, error, record, &[RIGHT, RIGHT]);
             assert_eq!(server.time().stamp(), server.truth);

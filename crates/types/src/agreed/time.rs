@@ -63,4 +63,10 @@ impl AgreedTime {
         self.backdated
             .filter(|it| (it.from..it.until).contains(&time))
     }
+
+    /// Whether a stamp is from a clock that was ahead, and so says nothing about an age.
+    #[must_use]
+    pub const fn is_future(self, stamp: i64) -> bool {
+        stamp > self.stamp.saturating_add(super::TOLERANCE_MILLIS)
+    }
 }

@@ -125,6 +125,12 @@ RocketMQMemberCutOff:
     rocketmq_replication_impaired{$replica,kind="Starved"}: 1x9
   quiet: [5, 9]
   fires: [6]
+RocketMQClockUnconfirmed:
+- name: the wait after a long stop, and then a clock that stays wrong
+  series:
+    rocketmq_clock_unconfirmed{$master}: 1x4 0x4 1x19 0
+  quiet: [4, 24, 30]
+  fires: [25]
 RocketMQMemberSlow:
 - name: a change of role and of kind does not restart the wait
   series:

@@ -178,7 +178,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: bbe2322125ae1014
+    rocketmq.rs/applied-hash: bbff741b0882184f
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -323,6 +323,18 @@ spec:
         namespace: mq
         rocketmq_rs_cluster: shop
         severity: critical
+    - alert: RocketMQClockUnconfirmed
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqclockunconfirmed
+        summary: "shop: the clock of {{ $labels.pod }} disagrees with those of the other servers"
+      expr: >-
+        max without (rocketmq_rs_role)
+        (rocketmq_clock_unconfirmed{namespace="mq",rocketmq_rs_cluster="shop"}) == 1
+      for: 15m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
     - alert: RocketMQMemberSlow
       annotations:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqmemberslow

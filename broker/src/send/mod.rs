@@ -152,7 +152,7 @@ fn refusal(shared: &Shared, settings: &Settings, now: Timestamp) -> Option<Failu
     }
 
     // Who waits for a stalled append keeps all connections of its io thread waiting.
-    if shared.is_append_overdue(settings, now) {
+    if commit::is_append_overdue(&shared.store, settings, now) {
         return Some(busy());
     }
     no_room(shared, settings)

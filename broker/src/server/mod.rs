@@ -23,7 +23,7 @@ use crate::{
     forward::{self, LocalServer},
     quota::{Halt, HeldServer},
     send,
-    shared::{Call, Failure, KeptCall, Needs, Shared},
+    shared::{Call, Failure, KeptCall, Needs, Shared, commit},
 };
 use admit::Admission;
 use table::{Row, Run, is_ack, is_send};
@@ -227,7 +227,7 @@ impl Service for Server {
 
     fn is_blocked(&self) -> bool {
         let shared = &self.features.shared;
-        shared.is_append_overdue(&shared.settings.get(), shared.now())
+        commit::is_append_overdue(&shared.store, &shared.settings.get(), shared.now())
             || shared.role.member().is_some_and(|it| it.is_stalled())
     }
 

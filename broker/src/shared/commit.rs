@@ -9,6 +9,7 @@ use std::{collections::VecDeque, sync::Arc, time::Instant};
 use parking_lot::Mutex;
 use rmq_net::{Connection, SendError};
 use rmq_protocol::remoting::{Command, request_code, response_code};
+use rmq_store::MessageStore;
 use rmq_types::{CommitLogOffset, Timestamp};
 
 use super::{Call, Failure, Shared};
@@ -234,6 +235,11 @@ pub(crate) fn no_room(shared: &Shared, settings: &Settings) -> Option<Failure> {
     let max = settings.parked_sends_max.get() as usize;
     let full = shared.answers_late(settings) && shared.writes.parked.len() >= max;
     full.then(busy)
+}
+
+/// Whether an append has blocked its thread for so long that other sends are refused.
+pub(crate) fn is_append_overdue(store: &MessageStore, settings: &Settings, now: Timestamp) -> bool {
+    store.appending_for(now) > settings.append_busy_timeout.get()
 }
 
 pub(crate) fn busy() -> Failure {

@@ -227,11 +227,6 @@ impl Shared {
             .or_else(|| self.tables.health().fault())
     }
 
-    /// Whether an append has blocked its thread for so long that other sends are refused.
-    pub(crate) fn is_append_overdue(&self, settings: &Settings, now: Timestamp) -> bool {
-        self.store.appending_for(now) > settings.append_busy_timeout.get()
-    }
-
     /// Whether the list of members is known and as long as `expectedMembers` says. While it is not, a member
     /// that is missing from it may hold what this one has lost.
     pub(crate) fn knows_all_members(&self) -> bool {

@@ -14,15 +14,20 @@ impl Survey {
         let mut lines = Vec::new();
         for group in &self.groups {
             for member in &group.members {
-                if let Some(trouble) = member.runtime.as_ref().ok().and_then(trouble) {
-                    lines.push(format!(
-                        "{}: the clock of {} {trouble}",
-                        group.broker, member.addr
-                    ));
-                }
+                let runtime = member.runtime.as_ref().ok();
+                let warning = runtime.and_then(|it| it.clock_warning(&member.addr));
+                lines.extend(warning.map(|warning| format!("{}: {warning}", group.broker)));
             }
         }
         lines
+    }
+}
+
+impl BrokerRuntime {
+    /// What is wrong with the clock of this broker's host.
+    #[must_use]
+    pub fn clock_warning(&self, addr: &str) -> Option<String> {
+        trouble(self).map(|trouble| format!("the clock of {addr} {trouble}"))
     }
 }
 

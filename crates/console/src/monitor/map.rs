@@ -86,6 +86,7 @@ struct Member {
     problem: Option<String>,
     /// Why it is stalled or slow.
     impairment: Option<String>,
+    clock_warning: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -220,6 +221,7 @@ impl Member {
             commit: runtime.and_then(|it| it.rmq_commit.clone()),
             problem,
             impairment: member.impairment.map(|it| it.describe(addr)),
+            clock_warning: runtime.and_then(|it| it.clock_warning(addr)),
         }
     }
 }
@@ -259,10 +261,27 @@ impl Failover {
 
 #[cfg(test)]
 mod tests {
+    use rmq_admin::{BrokerRuntime, MemberSight};
     use rmq_protocol::body::{MemberLog, PastElection, ReplicaIdentity, ReplicasInfo};
     use rmq_types::health::{Impairment, ImpairmentKind};
 
     use super::*;
+
+    #[test]
+    fn a_wrong_clock_is_named_on_the_map() {
+        let mut group = GroupSight::default();
+        group.members.push(MemberSight {
+            id: 0,
+            addr: "a:1".to_owned(),
+            runtime: Ok(BrokerRuntime {
+                clock_skew_millis: 60_000,
+                ..BrokerRuntime::default()
+            }),
+        });
+        let shown = BrokerGroup::new(&group, &GroupView::of(&group));
+        let warning = shown.members[0].clock_warning.as_ref().unwrap();
+        assert!(warning.starts_with("the clock of a:1 is 60 s ahead"));
+    }
 
     #[test]
     fn a_hung_member_is_named_on_the_map_and_in_the_history() {

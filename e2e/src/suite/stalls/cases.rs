@@ -69,6 +69,12 @@ impl<'a> Incident<'a> {
             (live - self.began) / 1000
         ))
     }
+
+    /// A former master may drop out of the set for a moment, and delay every send again when it rejoins.
+    fn check_latency_lasts(&self) -> anyhow::Result<()> {
+        park_timeout(WATCHED);
+        await_live(self.rig, NORMAL_LATENCY * patience()).map(drop)
+    }
 }
 
 pub(super) fn replaced(kind: Kind, stall: Stall) -> anyhow::Result<String> {
@@ -106,6 +112,9 @@ fn moves(
         clients.through("the fault", AFTERMATH, || {
             let incident = incident.insert(Incident::begin(rig, stall)?);
             figures = incident.await_successor(limit)?;
+            if matches!(stall, Stall::Starved | Stall::SlowFlushes { .. }) {
+                incident.check_latency_lasts()?;
+            }
             Ok(None)
         })?;
         incident.context("no fault")?.fault.end()?;

@@ -15,6 +15,15 @@ const SCHEDULE: &str = "SCHEDULE_TOPIC_XXXX";
 /// Longest wait for a message that is due soon.
 const SOON: i64 = 25_000;
 
+impl TestBroker {
+    /// Waits until a level reports this progress, and makes its deliveries readable under `SYNC_FLUSH` too.
+    pub(super) async fn delivers_level(&self, level: u32, progress: &str) {
+        let key = format!("scheduleMessageOffset_{level}");
+        self.reports(&key, progress).await;
+        self.shared().store.flush().unwrap();
+    }
+}
+
 async fn count(broker: &TestBroker, name: &str, key: &str) -> i64 {
     let fields = [("statsName", name), ("statsKey", key)];
     let answer = broker.ask_with(code::VIEW_BROKER_STATS_DATA, &fields).await;
@@ -302,7 +311,7 @@ async fn a_backlog_of_several_reads_is_delivered_up_to_the_first_message_that_is
     broker.let_pass(Duration::from_hours(2));
     // Levels are served in order, so this one follows all that is due in the first.
     ok(broker.send_to(("T", 0), "last", &[("DELAY", "2")]).await);
-    broker.reports("scheduleMessageOffset_2", "1,1").await;
+    broker.delivers_level(2, "1,1").await;
     broker.restart().await;
     assert_eq!(broker.runtime("scheduleMessageOffset_1").await, "300,301");
     assert_eq!(
@@ -318,7 +327,7 @@ async fn a_delayed_message_whose_queue_was_removed_goes_to_a_remaining_queue() {
     ok(broker.send_to(("T", 3), "later", &[("DELAY", "1")]).await);
     broker.topic("T", 2).await;
     broker.let_pass(Duration::from_hours(2));
-    broker.reports("scheduleMessageOffset_1", "1,1").await;
+    broker.delivers_level(1, "1,1").await;
     assert_eq!(broker.pull("G", ("T", 1), 0).await.bodies, ["later"]);
 }
 
@@ -328,7 +337,7 @@ async fn progress_beyond_the_end_of_a_level_skips_neither_waiting_nor_new_messag
     broker.topic("T", 1).await;
     ok(broker.send_to(("T", 0), "first", &[("DELAY", "1")]).await);
     broker.let_pass(Duration::from_hours(2));
-    broker.reports("scheduleMessageOffset_1", "1,1").await;
+    broker.delivers_level(1, "1,1").await;
     ok(broker.send_to(("T", 0), "waiting", &[("DELAY", "1")]).await);
     broker.stop().await;
     let path = broker.folder().join("config/delayOffset.json");
@@ -339,7 +348,7 @@ async fn progress_beyond_the_end_of_a_level_skips_neither_waiting_nor_new_messag
     ok(broker.send_to(("T", 0), "new", &[("DELAY", "1")]).await);
     assert_eq!(broker.runtime("scheduleMessageOffset_1").await, "1,3");
     broker.let_pass(Duration::from_hours(2));
-    broker.reports("scheduleMessageOffset_1", "3,3").await;
+    broker.delivers_level(1, "3,3").await;
     let pulled = broker.pull("G", ("T", 0), 0).await;
     assert_eq!(pulled.bodies, ["first", "waiting", "new"]);
 }
@@ -363,7 +372,7 @@ async fn neither_later_messages_nor_a_changed_queue_entry_move_the_time_of_a_del
     std::fs::write(broker.folder().join(queue), entries).unwrap();
     broker.let_pass(Duration::from_mins(90));
     broker.start_again().await;
-    broker.reports("scheduleMessageOffset_2", "1,1").await;
+    broker.delivers_level(2, "1,1").await;
     assert_eq!(broker.runtime("scheduleMessageOffset_1").await, "7,14");
     assert_eq!(broker.pull("G", ("T", 0), 7).await.bodies, ["last"]);
 }

@@ -7,7 +7,7 @@ use rmq_protocol::{
     header::GET_HOLDINGS,
     remoting::{Command, request_code as code},
 };
-use rmq_testing::soon;
+use rmq_testing::{eventually, soon};
 
 use super::{
     TestBroker,
@@ -168,7 +168,11 @@ async fn a_message_that_falls_due_avoids_a_queue_that_is_closed_to_sends() {
     };
     ok(broker.put_topic(closing, None).await);
     broker.let_pass(Duration::from_hours(3));
-    soon(async { while broker.held(OF_T).await != ["1 NoReader T"] {} }).await;
+    broker.delivers_level(18, "1,1").await;
+    eventually("only the delivered message is held", async || {
+        broker.held(OF_T).await == ["1 NoReader T"]
+    })
+    .await;
     assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["late"]);
 }
 

@@ -456,7 +456,7 @@ async fn a_new_topic_gets_no_timer_or_delayed_message_of_a_deleted_one_of_that_n
         assert_eq!(broker.timers().await.total(), 1, "{body}");
     }
     broker.delivered_after(2 * HOUR).await;
-    broker.reports("scheduleMessageOffset_1", "2,2").await;
+    broker.delivers_level(1, "2,2").await;
     assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, ["new", "new"]);
 }
 

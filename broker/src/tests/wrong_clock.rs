@@ -168,7 +168,7 @@ async fn delay_levels_keep_their_time_through_a_step_and_the_metrics_show_it() {
         broker.set_clock_error(error);
         ok(broker.send_to(("T", 0), "soon", &[("DELAY", "2")]).await);
         broker.let_pass(Duration::from_mins(1));
-        broker.reports("scheduleMessageOffset_2", "1,1").await;
+        broker.delivers_level(2, "1,1").await;
         assert_eq!(broker.retained("T").await, ["soon"]);
 
         let metrics = broker.metrics();

@@ -110,8 +110,12 @@ async fn only_retained_topics_are_compacted_and_a_shorter_retention_frees_their_
     .await;
     let status = compacted(&broker, &archive).await;
     assert!(status.compacted_bytes > 0 && status.stored_bytes > status.compacted_bytes);
-    let audit = broker.retention_of("Audit").await;
-    assert!(audit.archived_bytes > Some(0) && audit.oldest_message_at.is_some());
+    // The broker reads the sizes of topics with a request of its own, after it has written the head.
+    let audit = eventually("the compacted topics are measured", async || {
+        Some(broker.retention_of("Audit").await).filter(|it| it.archived_bytes > Some(0))
+    })
+    .await;
+    assert!(audit.oldest_message_at.is_some());
     assert_eq!(broker.retention_of("T").await.archived_bytes, Some(0));
     assert!(broker.metrics().contains("\nrocketmq_archive_topic_bytes{"));
     broker.serves_audit(0..COUNT).await;

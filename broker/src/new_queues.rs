@@ -12,7 +12,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use futures::future::join_all;
@@ -35,6 +35,8 @@ use crate::{
 const RETRY: Duration = Duration::from_secs(1);
 /// Keeps the requests in proportion while a group is away.
 const RETRY_PER_TOPIC: Duration = Duration::from_millis(10);
+/// A round searches all topics, so topics that are created one after another must share rounds.
+const REST_PER_TOPIC: Duration = Duration::from_micros(5);
 const RESPONSE_MAX: Duration = Duration::from_secs(2);
 
 /// The other broker groups by name, each with its master if it has one.
@@ -189,7 +191,13 @@ impl Subsystem for NewQueues {
     }
 
     fn run(&self) {
+        let mut rested_at = Instant::now();
         while self.scheduler.wait() {
+            if Instant::now() < rested_at {
+                self.scheduler.wake_at(rested_at);
+                continue;
+            }
+            rested_at = Instant::now() + REST_PER_TOPIC * self.shared.tables.topics().len() as u32;
             let topics = self.shared.tables.offsets().topics_of(UNKNOWN_READERS);
             if topics.is_empty() && self.asked_since_start.lock().is_none() {
                 continue;

@@ -1,5 +1,6 @@
 # Scales the Deployment `billing` with the backlog of its consumer group. It needs KEDA, and a Prometheus
-# that scrapes the cluster `shop` (spec.monitoring.podMonitor).
+# that scrapes the cluster `shop` (spec.monitoring.podMonitor). With more than 2,000 subscriptions, retry topics
+# included, raise the broker key metricsOtelCardinalityLimit, or the group may have no series.
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:

@@ -180,8 +180,7 @@ fn consumer_beats(
             continue;
         }
         if lacks_subscriptions(data) {
-            let joined = shared.sessions.consumers().memberships(connection);
-            if joined.iter().any(|(it, _)| it.group_name == other) {
+            if shared.sessions.consumers().is_member(&other, connection) {
                 groups.push((other, Vec::new()));
             }
         } else if shared.sessions.consumers().leave(&other, connection) {

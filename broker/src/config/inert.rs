@@ -79,7 +79,7 @@ pub(super) const KEYS: &[&str] = &[
     "memTableFlushIntervalMs", "messageIndexSafe", "metricGrpcExporterIntervalInMills",
     "metricGrpcExporterTimeOutInMills", "metricLoggingExporterIntervalInMills",
     "metricsExportBatchMaxDataPoints", "metricsExporterType", "metricsGrpcExporterHeader",
-    "metricsGrpcExporterTarget", "metricsInDelta", "metricsOtelCardinalityLimit",
+    "metricsGrpcExporterTarget", "metricsInDelta",
     "namesrvDomain", "namesrvDomainSubgroup", "notifyConsumerIdsChangedEnable",
     "offsetCheckInSlave", "persistConsumerOffsetIncrementally", "popCkOffsetMaxQueueSize",
     "popCkStayBufferTimeOut", "popConsumerFSServiceInit", "popConsumerKVServiceInit",

@@ -143,7 +143,7 @@ settings! {
     Live switch_over_when_slow: bool = true, "switchOverWhenSlow", "Whether a member that stays much slower than the others gives way: a master switches over, and a replica that delays every send leaves the in-sync set.";
     Live forward_to_master: bool = true, "forwardToMaster", "Whether a member that is not master forwards clients' requests to the master instead of refusing them.";
     Live forward_hold_millis: Int<0, 60_000> = int(2000), "forwardHoldMillis", "Milliseconds for which requests wait when the group changes its master. Keep it below the clients' send timeout.";
-    Live forward_bytes_max: Bytes32 = int(67_108_864), "forwardBytesMax", "Maximum bytes of requests that are held or being forwarded; by default at most an eighth of the container's memory.";
+    Live forward_bytes_max: Bytes32 = int(67_108_864), "forwardBytesMax", "Maximum bytes of requests that are held or being forwarded, apart from pulls and pops; by default at most an eighth of the container's memory.";
     Live quota_hold_millis: Int<0, 60_000> = int(2600), "quotaHoldMillis", "Milliseconds for which a quota delays a send, or a read without long polling, before it refuses it. Keep it below the clients' send timeout.";
     Live quota_held_bytes_max: Bytes32 = int(67_108_864), "quotaHeldBytesMax", "Maximum bytes of the requests that quotas hold; by default at most an eighth of the container's memory. One quota gets a quarter of it.";
     Live stored_bytes_max: Int<1, { 1 << 44 }> = int(1 << 36), "storedStateBytesMax", "Memory for topics, groups, light queues and offsets at which new ones are refused; by default at most a third of the broker's memory.";
@@ -163,6 +163,7 @@ settings! {
     Live member_zones: BTreeMap<Int<1, { i64::MAX }>, String> = BTreeMap::new(), "memberZones", "Zones of the group's members by broker id, such as 1=east;2=west.";
     Live slave_read_max_lag: Int<0, { i64::MAX }> = int(268_435_456), "slaveReadMaxLag", "Replication lag in bytes at which consumers are no longer redirected to a replica.";
     Restart metrics_label: String = String::new(), "metricsLabel", "Labels added to every series of the broker's metrics, as name:value,name:value.";
+    Live metrics_named_series_max: Int<0, 2_147_483_647> = int(2000), "metricsOtelCardinalityLimit", "Number of series of each metric that name a topic or consumer group; the rest are merged under the name (other). 0 merges all.";
     Restart metrics_prom_exporter_host: String = "0.0.0.0".to_owned(), "metricsPromExporterHost", "Address of the metrics and health endpoints.";
     Restart metrics_prom_exporter_port: Port = int(5557), "metricsPromExporterPort", "Port of the metrics and health endpoints.";
     Restart store_path_root_dir: String = String::new(), "storePathRootDir", "Folder of the store.";
@@ -265,7 +266,7 @@ settings! {
     Live priority_order_asc: bool = true, "priorityOrderAsc", "Whether a higher number is a higher priority.";
     Live init_pop_offset_by_check_msg_in_mem: bool = true, "initPopOffsetByCheckMsgInMem", "Whether a new group pops a topic from its first message if that message is still in memory.";
     Restart pop_polling_size: Int<1, 1_000_000> = int(1024), "popPollingSize", "Maximum number of waiting pop requests per group, topic and queue.";
-    Restart max_pop_polling_size: Int<1, 10_000_000> = int(100_000), "maxPopPollingSize", "Maximum number of waiting pop requests in total.";
+    Restart max_pop_polling_size: Int<1, 10_000_000> = int(200_000), "maxPopPollingSize", "Maximum number of waiting pop requests in total.";
     Restart pop_ck_stay_buffer_time: Int<10, 600_000> = int(10_000), "popCkStayBufferTime", "Milliseconds that a pop checkpoint is held only in memory.";
     Restart pop_ck_max_buffer_size: Int<1, 10_000_000> = int(20_000), "popCkMaxBufferSize", "Maximum number of pop checkpoints per queue held only in memory; further ones are written immediately.";
     Live enable_lmq: bool = true, "enableLmq", "Whether messages for light queues and lite topics are accepted. Stored ones can be read either way.";
@@ -310,6 +311,6 @@ settings! {
     Live admin_queue_capacity: Int<1, 1_000_000> = int(10_000), "adminBrokerThreadPoolQueueCapacity", "Maximum number of queued admin requests.";
     Live wait_time_mills_in_admin_queue: Millis = int(5000), "waitTimeMillsInAdminBrokerQueue", "Milliseconds that an admin request may stay queued.";
     Live wait_time_mills_in_send_queue: Millis = int(200), "waitTimeMillsInSendQueue", "Milliseconds that a send may wait for the preceding append.";
-    Live held_pulls_max: Int<1, 10_000_000> = int(100_000), "pullThreadPoolQueueCapacity", "Maximum number of pulls that wait for a message.";
+    Live held_pulls_max: Int<1, 10_000_000> = int(200_000), "pullThreadPoolQueueCapacity", "Maximum number of pulls that wait for a message.";
     Live parked_sends_max: Int<1, 10_000_000> = int(10_000), "sendThreadPoolQueueCapacity", "Maximum number of sends that wait for their flush.";
 }

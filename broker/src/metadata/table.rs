@@ -3,13 +3,16 @@
 //! **Invariant:** in a group only the master steps the version. A replica tells by it which of the master's
 //! changes it has: after a step of its own it would take the next one for known, and never have it.
 
+mod file;
 mod quotas;
 mod rows;
 mod users;
 
 use std::{
+    collections::BTreeMap,
     io,
     marker::PhantomData,
+    ops::Bound,
     path::{Path, PathBuf},
     sync::{Arc, OnceLock},
 };
@@ -78,9 +81,12 @@ impl<K: Kind> Default for Content<K> {
 impl<K: Kind> Content<K> {
     fn into_state(self) -> State<K::Value, K::Extra> {
         let named = |value| (K::name(&value).into(), Arc::new(value));
+        let bytes = self.values.iter().map(bytes_of::<K>).sum();
+        let sorted: BTreeMap<Box<str>, _> = self.values.into_iter().map(named).collect();
         State {
-            bytes: self.values.iter().map(bytes_of::<K>).sum(),
-            map: self.values.into_iter().map(named).collect(),
+            bytes,
+            map: sorted.clone().into_iter().collect(),
+            sorted,
             version: self.version,
             extra: self.extra,
             copy: false,
@@ -92,7 +98,7 @@ impl Kind for TopicConfig {
     type Value = Self;
     type Extra = ();
     const FILE: &'static str = "topics.json";
-    /// A registration is one frame: a broker with more would lose all its routes.
+    /// Only a registration in one frame tells NameServers which topics are gone.
     const BYTES_MAX: Option<usize> = Some(limits::FRAME_BYTES_MAX - 1024 * 1024);
     fn name(value: &Self) -> &str {
         &value.topic_name
@@ -151,6 +157,8 @@ impl Kind for SubscriptionGroupConfig {
 #[derive(Debug, PartialEq)]
 struct State<V, X> {
     map: FxHashMap<Box<str>, Arc<V>>,
+    /// The same entries, for listings. Sends and pulls use `map`, which is faster.
+    sorted: BTreeMap<Box<str>, Arc<V>>,
     version: DataVersion,
     extra: X,
     /// Of `map` as JSON, if there is a bound.
@@ -174,6 +182,7 @@ pub(crate) struct ConfigTable<K: Kind> {
     path: PathBuf,
     state: RwLock<State<K::Value, K::Extra>>,
     journal: Mutex<Journal>,
+    file: Mutex<file::FileWrites>,
     /// Where changes are noted for replicas.
     changes: OnceLock<Arc<Changes>>,
     /// Where failed writes are reported.
@@ -220,6 +229,7 @@ impl<K: Kind> ConfigTable<K> {
             path,
             state: RwLock::new(state),
             journal: Mutex::new(journal),
+            file: Mutex::default(),
             changes: OnceLock::new(),
             health: OnceLock::new(),
             gap,
@@ -259,13 +269,15 @@ impl<K: Kind> ConfigTable<K> {
     /// The text of the file.
     pub(crate) fn whole(&self) -> Vec<u8> {
         let (version, values) = self.snapshot();
-        self.with_extra(|extra| K::render(version, &values, extra))
+        // Not under the lock, where a waiting change would make every send wait too.
+        K::render(version, &values, &self.with_extra(Clone::clone))
     }
 
     /// Takes over what [`Self::queue_whole`] queued, unless this table is newer; waits for the disk.
     pub(crate) fn follow_whole(&self, text: &[u8]) -> Result<(), TakeOverError> {
-        if K::parse(text)?.version.compare(&self.version()).is_ge() {
-            self.take_over(text)?;
+        let content = K::parse(text)?;
+        if content.version.compare(&self.version()).is_ge() {
+            self.replace(content)?;
         }
         Ok(())
     }
@@ -350,15 +362,20 @@ impl<K: Kind> ConfigTable<K> {
     ///
     /// The same version is not enough: who followed the last change has it, whatever it missed before.
     pub(crate) fn take_over(&self, text: &[u8]) -> Result<bool, TakeOverError> {
+        Ok(self.replace(K::parse(text)?)?)
+    }
+
+    fn replace(&self, content: Content<K>) -> Result<bool, PersistError> {
         let whole = State {
             copy: true,
-            ..K::parse(text)?.into_state()
+            ..content.into_state()
         };
+        let _no_other_write = self.file.lock();
         let mut journal = self.journal.lock();
         if *self.state.read() == whole {
             return Ok(false);
         }
-        let values: Vec<_> = whole.map.values().cloned().collect();
+        let values: Vec<_> = whole.sorted.values().cloned().collect();
         let rendered = K::render(whole.version, &values, &whole.extra);
         self.write_whole(&mut journal, &rendered)?;
         *self.state.write() = whole;
@@ -423,11 +440,26 @@ impl<K: Kind> ConfigTable<K> {
     #[must_use]
     pub(crate) fn snapshot(&self) -> (DataVersion, Vec<Arc<K::Value>>) {
         let state = self.state.read();
-        let mut values: Vec<_> = state.map.values().cloned().collect();
-        let version = state.version;
-        drop(state);
-        values.sort_by(|a, b| K::name(a).cmp(K::name(b)));
-        (version, values)
+        (state.version, state.sorted.values().cloned().collect())
+    }
+
+    /// The settings after `name`, sorted. No lock is held between two of them.
+    pub(crate) fn after(&self, name: &str) -> impl Iterator<Item = Arc<K::Value>> {
+        let next = move |name: &str| {
+            let state = self.state.read();
+            let from = (Bound::Excluded(name), Bound::Unbounded);
+            let first = state.sorted.range::<str, _>(from).next();
+            first.map(|(_, value)| Arc::clone(value))
+        };
+        std::iter::successors(next(name), move |last| next(K::name(last)))
+    }
+
+    /// Whether any name begins with `prefix`.
+    pub(crate) fn has_prefix(&self, prefix: &str) -> bool {
+        let state = self.state.read();
+        let from = (Bound::Included(prefix), Bound::Unbounded);
+        let first = state.sorted.range::<str, _>(from).next();
+        first.is_some_and(|(name, _)| name.starts_with(prefix))
     }
 
     /// Puts settings; waits for the disk. Gives back what really changed, if anything.
@@ -499,8 +531,13 @@ impl<K: Kind> ConfigTable<K> {
     fn check_room(&self, values: &[K::Value]) -> Result<(), PersistError> {
         let new = values.iter().filter(|value| !self.contains(K::name(value)));
         let more: usize = new.map(bytes_of::<K>).sum();
-        if more > 0 && K::BYTES_MAX.is_some_and(|max| self.state.read().bytes + more > max) {
-            return Err(self.refusal("the table is full; delete unused entries"));
+        let bytes = self.state.read().bytes + more;
+        if let Some(max) = K::BYTES_MAX.filter(|max| more > 0 && bytes > *max) {
+            return Err(self.refusal(&format!(
+                "the table is full: it has {} entries and may take {} MiB; delete unused entries",
+                self.len(),
+                max >> 20
+            )));
         }
         Ok(())
     }
@@ -559,22 +596,6 @@ impl<K: Kind> ConfigTable<K> {
         let version = self.version();
         version.next(version.state_version, now.millis())
     }
-
-    /// Writes the whole table when its journal holds anything.
-    pub(crate) fn compact(&self) -> Result<(), PersistError> {
-        let mut journal = self.journal.lock();
-        if journal.is_empty() {
-            return Ok(());
-        }
-        self.write_whole(&mut journal, &self.whole())
-    }
-
-    /// The journal may go only when neither the file nor its backup needs it.
-    fn write_whole(&self, journal: &mut Journal, text: &[u8]) -> Result<(), PersistError> {
-        files::write_json(&self.path, text)
-            .and_then(|()| journal.clear())
-            .inspect_err(|error| self.failed(error))
-    }
 }
 
 /// What settings take of a table's bound: their JSON, where their name is the key.
@@ -589,12 +610,16 @@ fn bytes_of<K: Kind>(value: &K::Value) -> usize {
 fn apply<K: Kind>(state: &mut State<K::Value, K::Extra>, entry: Entry<K::Value, K::Extra>) {
     // Removals come first: the record of a deleted user is both removed and put.
     for name in entry.remove {
+        state.sorted.remove(name.as_str());
         let old = state.map.remove(name.as_str());
         state.bytes -= old.map_or(0, |old| bytes_of::<K>(&old));
     }
     for value in entry.put {
         state.bytes += bytes_of::<K>(&value);
-        let old = state.map.insert(K::name(&value).into(), Arc::new(value));
+        let name: Box<str> = K::name(&value).into();
+        let value = Arc::new(value);
+        state.sorted.insert(name.clone(), Arc::clone(&value));
+        let old = state.map.insert(name, value);
         state.bytes -= old.map_or(0, |old| bytes_of::<K>(&old));
     }
     if let Some(extra) = entry.extra {

@@ -8,7 +8,9 @@ pub(crate) mod traffic;
 use rmq_types::system;
 
 pub(crate) use created::CreateTimes;
-pub(crate) use rmq_metrics::{Histogram, Page, Snapshot, counter, gauge, histogram};
+pub(crate) use rmq_metrics::{
+    Histogram, LastScrape, Limit, Merge, Page, Snapshot, counter, gauge, histogram,
+};
 pub(crate) use rpc::{Answered, Outcome, RpcLatency, Tally};
 pub(crate) use stats::{Counter, SAMPLE_SECONDS, Stat, Stats, reader_key};
 pub(crate) use traffic::{Intake, MessageType, TopicTraffic};

@@ -17,7 +17,7 @@ use rmq_protocol::body::{BrokerStatsData, BrokerStatsItem};
 use rmq_types::{Timestamp, light, system};
 use rustc_hash::FxHashMap;
 
-use super::{Answered, CreateTimes, Intake, MessageType, RpcLatency, TopicTraffic};
+use super::{Answered, CreateTimes, Intake, LastScrape, MessageType, RpcLatency, TopicTraffic};
 
 /// Seconds between two samples.
 pub(crate) const SAMPLE_SECONDS: u64 = 10;
@@ -223,6 +223,8 @@ pub(crate) struct Stats {
     rpc: RpcLatency,
     topic_creation: CreateTimes,
     group_creation: CreateTimes,
+    /// Locked for a whole scrape, so that counters are compared in the order in which they were read.
+    pub(crate) last_scrape: Mutex<LastScrape>,
 }
 
 impl Stats {
@@ -248,6 +250,7 @@ impl Stats {
             rpc: RpcLatency::new(),
             topic_creation: CreateTimes::new(),
             group_creation: CreateTimes::new(),
+            last_scrape: Mutex::default(),
         }
     }
 

@@ -31,7 +31,7 @@ use rmq_types::Timestamp;
 use crate::{
     files::{LoadError, PersistError},
     lite::Lite,
-    metrics::{Page, gauge},
+    metrics::{Merge, Page, gauge},
     new_queues::{Masters, NewQueues},
     pop::Pops,
     shared::{Failure, Promotion, Scheduler, Shared, Subsystem},
@@ -295,7 +295,7 @@ impl Subsystem for Orders {
         let all = self.all();
         let mut add = |name, help, value: fn(&KeptOrder) -> u64| {
             let series = all.iter().map(|(topic, it)| (topic.as_str(), value(it)));
-            page.by(gauge(name, help), "topic", series);
+            page.by(gauge(name, help).merged_by(Merge::Max), "topic", series);
         };
         add(
             "rocketmq_order_list_version",

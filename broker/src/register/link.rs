@@ -59,6 +59,10 @@ pub(super) struct Link {
     busy: bool,
     started: Duration,
     due: Duration,
+    /// How long after `started` a refresh waits.
+    rest: Duration,
+    /// The broker id of the last full registration.
+    id: Option<i64>,
     changed: BTreeSet<String>,
     version: DataVersion,
     waiters: Waiters,
@@ -74,6 +78,8 @@ impl Link {
             busy: false,
             started: Duration::ZERO,
             due: Duration::ZERO,
+            rest: Duration::ZERO,
+            id: None,
             changed: BTreeSet::new(),
             version: DataVersion::default(),
             waiters: Waiters::new(),
@@ -90,9 +96,25 @@ impl Link {
         (!self.busy).then_some(self.due)
     }
 
-    /// A full registration is due now.
+    /// A full registration is due as soon as the last one's rest is over.
     pub(super) fn refresh(&mut self, now: Duration) {
-        self.due = self.due.min(now);
+        let soonest = self.started.saturating_add(self.rest);
+        self.due = self.due.min(now.max(soonest));
+    }
+
+    /// Returns whether the NameServer was last given another id. That is corrected without a rest.
+    pub(super) fn follow_id(&mut self, now: Duration, id: i64) -> bool {
+        let has_changed = self.id.is_some_and(|last| last != id);
+        if has_changed {
+            self.due = self.due.min(now);
+        }
+        has_changed
+    }
+
+    /// Describes the full registration that has just begun.
+    pub(super) fn began(&mut self, id: i64, rest: Duration) {
+        self.id = Some(id);
+        self.rest = rest;
     }
 
     /// Topics changed. Nobody waits for a NameServer that is not there.
@@ -207,6 +229,21 @@ mod tests {
         assert!(link.next(at(31)).is_none());
         assert!(matches!(link.next(at(32)), Some(Job::Full(_))));
         assert_eq!(link.failed(at(33)), Turn::Same);
+    }
+
+    #[test]
+    fn refreshes_during_a_rest_share_one_registration_and_a_new_id_does_not_wait() {
+        let mut link = reached();
+        link.began(0, at(3));
+        for second in 0..3 {
+            link.refresh(at(second));
+            assert!(!link.follow_id(at(second), 0));
+            assert!(link.next(at(second)).is_none());
+        }
+        assert!(matches!(link.next(at(3)), Some(Job::Full(_))));
+        link.taken(at(3), 7, PERIOD);
+        assert!(link.follow_id(at(4), 2));
+        assert!(matches!(link.next(at(4)), Some(Job::Full(_))));
     }
 
     #[test]

@@ -7,6 +7,7 @@
 mod link;
 pub(crate) mod routes;
 mod run;
+mod table;
 mod wire;
 
 pub(crate) use run::{HAND_OVER, run};

@@ -11,6 +11,7 @@ use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use super::{
     link::{Job, Link, Turn, Waiters},
+    table::WholeTable,
     wire,
 };
 use crate::{
@@ -173,20 +174,27 @@ impl Loop {
         let settings = self.shared.settings.get();
         let timeout = Duration::from_millis(settings.register_broker_timeout_mills.get() as u64);
         let now = self.began.elapsed();
+        let mut whole = None;
         for (server, link) in &mut self.links {
+            let is_new_id = link.follow_id(now, id);
             let Some(job) = link.next(now) else { continue };
-            let (full, command, waiters) = match job {
-                Job::Full(waiters) => (true, wire::in_full(&self.shared, id), waiters),
+            let (first, table, waiters) = match job {
+                Job::Full(waiters) => {
+                    let table = whole.get_or_insert_with(|| WholeTable::new(&self.shared, id));
+                    link.began(id, table.rest());
+                    let claim = table.claim().filter(|_| is_new_id);
+                    (claim, Some(Arc::clone(table)), waiters)
+                }
                 Job::Part {
                     names,
                     version,
                     waiters,
-                } => (
-                    false,
-                    wire::in_part(&self.shared, id, version, names.iter()),
-                    waiters,
-                ),
+                } => {
+                    let part = wire::in_part(&self.shared, id, version, names.iter());
+                    (Some(part), None, waiters)
+                }
             };
+            let full = table.is_some();
             let client = if self.old.contains(server) {
                 &self.shared.peers.registrar.old_client
             } else {
@@ -194,7 +202,7 @@ impl Loop {
             };
             let (client, server) = (client.clone(), server.clone());
             self.calls.spawn(async move {
-                let outcome = ask(&client, &server, command, timeout).await;
+                let outcome = register(&client, &server, first, table, timeout).await;
                 drop::<Waiters>(waiters);
                 Done {
                     server,
@@ -238,18 +246,37 @@ impl Loop {
     }
 }
 
-async fn ask(
+/// Sends `first` and then the table, all on one connection, because its end makes the NameServer forget them.
+async fn register(
     client: &Client,
     server: &str,
-    command: Command,
+    first: Option<Command>,
+    table: Option<Arc<WholeTable>>,
     timeout: Duration,
 ) -> Result<Arc<Connection>, String> {
     let connection = client.connection(server).await;
     let connection = connection.map_err(|error| error.to_string())?;
+    if let Some(request) = first {
+        ask(&connection, request, timeout).await?;
+    }
+    if let Some(table) = table {
+        let requests = table.requests().await.map_err(|error| error.to_string())?;
+        for request in requests {
+            ask(&connection, request, timeout).await?;
+        }
+    }
+    Ok(connection)
+}
+
+async fn ask(
+    connection: &Arc<Connection>,
+    command: Command,
+    timeout: Duration,
+) -> Result<(), String> {
     let answer = connection.call(command, timeout).await;
     let answer = answer.map_err(|error| error.to_string())?;
     if answer.code == response_code::SUCCESS {
-        return Ok(connection);
+        return Ok(());
     }
     let remark = answer.remark.unwrap_or_default();
     Err(format!("refused with code {}: {remark}", answer.code))

@@ -13,19 +13,13 @@ use tokio::task::JoinSet;
 
 use crate::shared::{Registrar, RoleState, Shared};
 
-/// Says that the topics are all there are, so that a NameServer of ours drops those deleted while it
+/// Says whether the topics are all there are, so that a NameServer of ours drops those deleted while it
 /// could not be reached. Java's NameServer does not know the field.
-const COMPLETE_FIELD: &str = "topicTableComplete";
+pub(super) const COMPLETE_FIELD: &str = "topicTableComplete";
 /// The addresses for additional listeners. Java's NameServer ignores the field.
 const LISTENERS_FIELD: &str = "advertisedListeners";
 /// How long a NameServer may take to let the broker go.
 const LEAVE_WAIT: Duration = Duration::from_secs(3);
-
-/// The whole topic table.
-pub(super) fn in_full(shared: &Shared, id: i64) -> Command {
-    let (version, all) = shared.tables.topics().snapshot();
-    registration(shared, id, version, &all).with_ext(COMPLETE_FIELD, "true")
-}
 
 /// Some topics as they are now; `version` is that of the change.
 pub(super) fn in_part<'a>(
@@ -36,7 +30,7 @@ pub(super) fn in_part<'a>(
 ) -> Command {
     let tables = &shared.tables;
     let topics: Vec<_> = names.filter_map(|name| tables.topics().get(name)).collect();
-    registration(shared, id, version, &topics)
+    registration(shared, id, version, &topics).with_ext(COMPLETE_FIELD, "false")
 }
 
 /// The id that routes have of this broker: 0 of a master; a replica's own. A member has none while it has no
@@ -49,7 +43,7 @@ pub(super) fn route_id(role: &RoleState) -> Option<i64> {
     }
 }
 
-fn registration(
+pub(super) fn registration(
     shared: &Shared,
     broker_id: i64,
     data_version: DataVersion,

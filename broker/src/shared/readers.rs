@@ -48,10 +48,10 @@ impl Shared {
     pub(crate) fn is_reader(&self, topic: &str, group: &str) -> bool {
         let config = self.tables.groups().get(group);
         let binding = config.as_ref().and_then(|it| Binding::of(&it.attributes));
-        let online = self.sessions.consumers().view(group);
+        let model = self.sessions.consumers().model(group);
         !system::is_system_group(group)
             && binding.is_none_or(|it| it.parent != topic)
-            && online.is_none_or(|it| it.model != MessageModel::Broadcasting)
+            && model != Some(MessageModel::Broadcasting)
     }
 
     /// Prepares the queues that these settings will add. Returns whether there are any.

@@ -19,7 +19,7 @@ use rmq_types::light;
 
 use super::{Failure, History};
 use crate::{
-    files::LoadError,
+    files::{LoadError, PersistError},
     metadata::{Changes, ConfigTable, OffsetTable, RequestModes, WriteHealth},
 };
 
@@ -82,6 +82,11 @@ impl Tables {
     /// registrar has it.
     pub(crate) fn writing(&self) -> MutexGuard<'_, ()> {
         self.writing.lock()
+    }
+
+    /// Moves the topics and groups from their journals, which Java does not read, into their files.
+    pub(crate) fn compact(&self) -> Result<(), PersistError> {
+        self.topics.compact().and(self.groups.compact())
     }
 
     /// Replaces the topics that clients may neither read nor send to, because they are about to be deleted.

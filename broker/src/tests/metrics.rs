@@ -394,3 +394,36 @@ async fn the_users_own_labels_stand_on_every_series() {
             .all(|line| line.starts_with('#') || line.contains(own))
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn series_beyond_the_limit_are_merged_and_counted_and_a_limit_of_0_names_nothing() {
+    let broker = TestBroker::start_with("metricsOtelCardinalityLimit=1").await;
+    broker.group("G").await;
+    for (topic, messages) in [("A", 1), ("B", 4), ("C", 2)] {
+        broker.topic(topic, 1).await;
+        for _ in 0..messages {
+            broker.send(topic, "x").await;
+        }
+        broker.commit("G", (topic, 0), 0).await;
+    }
+    let lag = "rocketmq_consumer_lag_messages";
+    let other = r#"topic="(other)""#;
+    let shown = |name: &str, label: &str| value(&broker.metrics(), name, &[label]) as i64;
+    assert_eq!(shown(lag, r#"topic="B""#), 4);
+    assert_eq!(shown(lag, other), 3);
+    assert_eq!(shown("rocketmq_messages_in_total", other), 3);
+    assert_eq!(shown("rocketmq_metrics_merged_series", lag), 2);
+
+    let off = "metricsOtelCardinalityLimit=0";
+    ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, off).await);
+    assert_eq!(shown(lag, other), 7);
+    let page = broker.metrics();
+    for label in ["topic=", "consumer_group="] {
+        let mut values = page.split(label).skip(1);
+        assert!(values.all(|it| it.starts_with(r#""(other)""#)), "{page}");
+    }
+    let oldest = broker.pull("G", ("A", 0), 0).await.stored_at[0];
+    let before = broker.now();
+    let age = shown("rocketmq_consumer_lag_latency", other);
+    assert!((before - oldest..=broker.now() - oldest).contains(&age));
+}

@@ -4,13 +4,13 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use rmq_protocol::{
-    body::{RegisterBrokerBody, TopicConfigWrapper},
+    body::{RegisterBrokerBody, TopicConfig, TopicConfigWrapper},
     remoting::{Command, request_code as code, response_code},
 };
 use rmq_testing::soon;
 use tokio::{sync::mpsc, task::JoinSet};
 
-use super::{Peer, TestBroker, ok, own_port};
+use super::{Peer, TestBroker, ok, own_port, refused};
 
 /// A registration: is it the whole table, and its topics.
 struct Seen {
@@ -145,4 +145,42 @@ async fn topics_that_change_at_the_same_time_are_never_told_under_a_version_that
             untold.retain(|name| !wrapper.topic_config_table.contains_key(name));
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_table_beyond_a_frame_is_registered_in_pages_and_takes_no_new_topic() {
+    let (answer, mut seen) = name_server();
+    let peer = Peer::start(answer);
+    let lines = format!(
+        "flushConsumerOffsetInterval=600000\n{SLOW}{}",
+        peer.address()
+    );
+    let mut broker = TestBroker::start_with(&lines).await;
+    assert!(soon(seen.recv()).await.unwrap().complete);
+    let shared = broker.shared();
+    let table = shared.tables.topics();
+    // Topics that exist may grow, which is the cheapest way past the bound.
+    for bytes in [0, 57_000] {
+        let topics = (0..300).map(|number| TopicConfig {
+            attributes: [("a".to_owned(), "x".repeat(bytes))].into(),
+            ..TopicConfig::named(format!("T{number}"))
+        });
+        table.put(topics.collect(), shared.now()).unwrap();
+    }
+    shared.peers.registrar.refresh();
+    let first = soon(seen.recv()).await.unwrap();
+    let last = soon(seen.recv()).await.unwrap();
+    assert!(!first.complete && !last.complete);
+    assert_ne!(first.wrapper.data_version, table.version());
+    assert_eq!(last.wrapper.data_version, table.version());
+    for topic in table.snapshot().1 {
+        assert_ne!(
+            first.names(&topic.topic_name),
+            last.names(&topic.topic_name)
+        );
+    }
+    let new = broker.put_topic(TopicConfig::named("new"), None).await;
+    refused(&new, response_code::SYSTEM_ERROR, "may take 15 MiB");
+    broker.send("T0", "x").await;
+    broker.kill();
 }

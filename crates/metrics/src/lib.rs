@@ -6,6 +6,7 @@
 #![warn(missing_docs)]
 
 mod histogram;
+mod limit;
 
 use std::fmt::{Display, Write as _};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,9 +15,11 @@ use prometheus::proto::{self, LabelPair, Metric, MetricFamily, MetricType};
 use prometheus::{Registry, TextEncoder};
 
 pub use histogram::{Histogram, Snapshot};
+pub use limit::{LastScrape, Limit, Merge};
 
 /// Names and values of labels.
 pub type Labels<'a> = &'a [(&'a str, &'a str)];
+type OwnedLabels = Vec<(String, String)>;
 
 /// The name, type and help text of a metric.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +28,7 @@ pub struct About {
     kind: MetricType,
     help: &'static str,
     unit: Option<&'static str>,
+    merge: Merge,
 }
 
 /// Describes a gauge.
@@ -34,6 +38,7 @@ pub const fn gauge(name: &'static str, help: &'static str) -> About {
         kind: MetricType::GAUGE,
         help,
         unit: None,
+        merge: Merge::Sum,
     }
 }
 
@@ -54,6 +59,11 @@ pub const fn histogram(name: &'static str, help: &'static str) -> About {
 }
 
 impl About {
+    /// For a gauge whose series beyond a [`Limit`] must not be added up.
+    pub const fn merged_by(self, merge: Merge) -> Self {
+        Self { merge, ..self }
+    }
+
     /// Serves the metric a second time, with `unit` as a suffix. Java's exporter has appended units since 5.1, but its
     /// documentation and older dashboards use the bare names.
     pub const fn unit(self, unit: &'static str) -> Self {
@@ -96,6 +106,8 @@ impl<T: Value + Copy> Value for &T {
 pub struct Page<'a> {
     out: &'a mut String,
     common: Labels<'a>,
+    limit: Option<Limit<'a>>,
+    merged: Vec<(&'static str, usize)>,
 }
 
 impl<'a> Page<'a> {
@@ -106,7 +118,24 @@ impl<'a> Page<'a> {
 
     /// A page whose series all carry `common`.
     pub fn with_labels(out: &'a mut String, common: Labels<'a>) -> Self {
-        Self { out, common }
+        Self {
+            out,
+            common,
+            limit: None,
+            merged: Vec::new(),
+        }
+    }
+
+    /// Bounds the metrics that are added from now on.
+    #[must_use]
+    pub fn limited(mut self, limit: Limit<'a>) -> Self {
+        self.limit = Some(limit);
+        self
+    }
+
+    /// The metrics that have exceeded the limit, each with the number of series that lost their names.
+    pub fn merged(&self) -> Vec<(&'static str, usize)> {
+        self.merged.clone()
     }
 
     /// Adds a gauge with one series.
@@ -140,17 +169,28 @@ impl<'a> Page<'a> {
 
     /// Adds a metric whose series `fill` supplies.
     pub fn family(&mut self, about: About, fill: impl FnOnce(&mut Family<'_>)) {
-        let mut family = Family {
-            common: self.common,
-            inner: MetricFamily::default(),
+        let mut all = Vec::new();
+        fill(&mut Family { series: &mut all });
+        let (shown, merged) = match &mut self.limit {
+            Some(limit) => limit.apply(about, all),
+            None => (all, 0),
         };
-        family.inner.set_help(about.help.to_owned());
-        family.inner.set_field_type(about.kind);
-        fill(&mut family);
+        if merged > 0 {
+            self.merged.push((about.name, merged));
+        }
+        let mut family = MetricFamily::default();
+        family.set_help(about.help.to_owned());
+        family.set_field_type(about.kind);
+        let shown = shown.into_iter();
+        family.set_metric(
+            shown
+                .map(|it| it.into_metric(about.kind, self.common))
+                .collect(),
+        );
         let suffixed = about.unit.map(|unit| format!("{}_{unit}", about.name));
         for name in std::iter::once(about.name.to_owned()).chain(suffixed) {
-            family.inner.set_name(name);
-            self.encode(&family.inner);
+            family.set_name(name);
+            self.encode(&family);
         }
     }
 
@@ -190,52 +230,78 @@ impl<'a> Page<'a> {
 /// The series of one metric.
 #[derive(Debug)]
 pub struct Family<'a> {
-    common: Labels<'a>,
-    inner: MetricFamily,
+    series: &'a mut Vec<Series>,
 }
 
 impl Family<'_> {
     /// Adds a series of a gauge or counter.
     pub fn sample(&mut self, labels: Labels<'_>, value: impl Value) {
-        let mut series = Metric::default();
-        if self.inner.get_field_type() == MetricType::COUNTER {
-            let mut counter = proto::Counter::default();
-            counter.set_value(value.number());
-            series.set_counter(counter);
-        } else {
-            let mut gauge = proto::Gauge::default();
-            gauge.set_value(value.number());
-            series.set_gauge(gauge);
-        }
-        self.push(labels, series);
+        self.series.push(Series {
+            labels: owned(labels),
+            values: vec![value.number()],
+            bounds: Vec::new(),
+        });
     }
 
     /// Adds a series of a histogram.
     pub fn distribution(&mut self, labels: Labels<'_>, values: &Snapshot) {
-        let buckets = values.upto.iter().map(|(bound, count)| {
-            let mut bucket = proto::Bucket::default();
-            bucket.set_upper_bound(bound.number());
-            bucket.set_cumulative_count(*count);
-            bucket
+        let buckets = values.upto.iter().map(|(_, count)| *count);
+        let numbers = [values.count, values.sum].into_iter().chain(buckets);
+        self.series.push(Series {
+            labels: owned(labels),
+            values: numbers.map(Value::number).collect(),
+            bounds: values.upto.iter().map(|(bound, _)| *bound).collect(),
         });
-        let (mut series, mut histogram) = (Metric::default(), proto::Histogram::default());
-        histogram.set_bucket(buckets.collect());
-        histogram.set_sample_count(values.count);
-        histogram.set_sample_sum(values.sum.number());
-        series.set_histogram(histogram);
-        self.push(labels, series);
     }
+}
 
-    fn push(&mut self, labels: Labels<'_>, mut series: Metric) {
-        let pair = |&(name, value): &(&str, &str)| {
+fn owned(labels: Labels<'_>) -> OwnedLabels {
+    let pair = |&(name, value): &(&str, &str)| (name.to_owned(), value.to_owned());
+    labels.iter().map(pair).collect()
+}
+
+#[derive(Clone, Debug)]
+struct Series {
+    labels: OwnedLabels,
+    /// One value, or a histogram's count, sum and buckets.
+    values: Vec<f64>,
+    /// Of those buckets.
+    bounds: Vec<u64>,
+}
+
+impl Series {
+    fn into_metric(self, kind: MetricType, common: Labels<'_>) -> Metric {
+        let mut metric = Metric::default();
+        if let [count, sum, buckets @ ..] = self.values.as_slice() {
+            let buckets = self.bounds.iter().zip(buckets).map(|(bound, count)| {
+                let mut bucket = proto::Bucket::default();
+                bucket.set_upper_bound(bound.number());
+                bucket.set_cumulative_count(*count as u64);
+                bucket
+            });
+            let mut histogram = proto::Histogram::default();
+            histogram.set_bucket(buckets.collect());
+            histogram.set_sample_count(*count as u64);
+            histogram.set_sample_sum(*sum);
+            metric.set_histogram(histogram);
+        } else if kind == MetricType::COUNTER {
+            let mut counter = proto::Counter::default();
+            counter.set_value(self.values[0]);
+            metric.set_counter(counter);
+        } else {
+            let mut gauge = proto::Gauge::default();
+            gauge.set_value(self.values[0]);
+            metric.set_gauge(gauge);
+        }
+        let pair = |(name, value)| {
             let mut pair = LabelPair::default();
-            pair.set_name(name.to_owned());
-            pair.set_value(value.to_owned());
+            pair.set_name(name);
+            pair.set_value(value);
             pair
         };
-        let common = self.common.iter().map(pair);
-        series.set_label(common.chain(labels.iter().map(pair)).collect());
-        self.inner.mut_metric().push(series);
+        let labels = owned(common).into_iter().chain(self.labels);
+        metric.set_label(labels.map(pair).collect());
+        metric
     }
 }
 

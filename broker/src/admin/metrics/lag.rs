@@ -141,9 +141,10 @@ fn of_queues(
                 .flatten()
                 .map_or(0, |at| shared.now().since(at).max(0))
         };
-        lag.behind_millis = lag.behind_millis.max(age(place.committed));
+        let behind_millis = age(place.committed);
+        lag.behind_millis = lag.behind_millis.max(behind_millis);
         lag.ready_millis = lag.ready_millis.max(if place.given == place.committed {
-            age(place.committed)
+            behind_millis
         } else {
             age(place.given)
         });

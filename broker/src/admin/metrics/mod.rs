@@ -17,8 +17,8 @@ use crate::{
     config::parse_labels,
     features::Features,
     metrics::{
-        MessageType, Page, Stat, Stats, counter, flag, gauge, group_labels, histogram, is_system,
-        is_system_group, rpc, traffic,
+        LastScrape, Limit, Merge, MessageType, Page, Stat, Stats, counter, flag, gauge,
+        group_labels, histogram, is_system, is_system_group, rpc, traffic,
     },
     shared::{Shared, session::Sessions},
 };
@@ -41,16 +41,22 @@ const PROCESSORS: [&str; 10] = [
 /// Renders all metrics in Prometheus' text form.
 #[must_use]
 pub(crate) fn render(features: &Features) -> String {
-    render_parts(features, &[vital, detailed])
+    let shared = &features.shared;
+    let mut last = shared.stats.last_scrape.lock();
+    render_parts(features, &mut last, &[vital, detailed])
 }
 
 /// Renders the metrics that show a stall. Unlike the others, they read nothing from the volume.
 #[must_use]
 pub(crate) fn render_vital(features: &Features) -> String {
-    render_parts(features, &[vital])
+    render_parts(features, &mut LastScrape::default(), &[vital])
 }
 
-fn render_parts(features: &Features, parts: &[fn(&mut Page, &Features)]) -> String {
+fn render_parts(
+    features: &Features,
+    last: &mut LastScrape,
+    parts: &[fn(&mut Page, &Features)],
+) -> String {
     let identity = &features.shared.identity;
     let settings = features.shared.settings.get();
     let mut common = vec![
@@ -61,7 +67,12 @@ fn render_parts(features: &Features, parts: &[fn(&mut Page, &Features)]) -> Stri
     // Validated when the broker started.
     common.extend(parse_labels(&settings.metrics_label).unwrap_or_default());
     let mut text = String::with_capacity(32 * 1024);
-    let mut page = Page::with_labels(&mut text, &common);
+    let limit = Limit {
+        labels: &["topic", "consumer_group"],
+        named_max: settings.metrics_named_series_max.get() as usize,
+        last,
+    };
+    let mut page = Page::with_labels(&mut text, &common).limited(limit);
     for part in parts {
         part(&mut page, features);
     }
@@ -87,6 +98,11 @@ fn detailed(page: &mut Page, features: &Features) {
     lags(page, features);
     super::retention::metrics(page, features);
     features.shared.each_subsystem(|it| it.metrics(page));
+    let about = gauge(
+        "rocketmq_metrics_merged_series",
+        "Number of a metric's series beyond metricsOtelCardinalityLimit, which count under the topic and group (other).",
+    );
+    page.by(about, "metric", page.merged());
 }
 
 /// Counts of topics, groups and waiting requests.
@@ -346,7 +362,9 @@ fn lags(page: &mut Page, features: &Features) {
         "rocketmq_consumer_lag_latency",
         "Age of the oldest message not yet consumed, in milliseconds.",
     );
-    figure(about.unit("milliseconds"), |lag| lag.behind_millis);
+    figure(about.unit("milliseconds").merged_by(Merge::Max), |lag| {
+        lag.behind_millis
+    });
     let about = gauge(
         "rocketmq_consumer_inflight_messages",
         "Number of messages delivered but not yet consumed.",
@@ -356,7 +374,9 @@ fn lags(page: &mut Page, features: &Features) {
         "rocketmq_consumer_queueing_latency",
         "Age of the oldest message not yet delivered, in milliseconds.",
     );
-    figure(about.unit("milliseconds"), |lag| lag.ready_millis);
+    figure(about.unit("milliseconds").merged_by(Merge::Max), |lag| {
+        lag.ready_millis
+    });
     let about = gauge(
         "rocketmq_consumer_ready_messages",
         "Number of messages not yet delivered.",

@@ -224,3 +224,47 @@ fn the_file_of_quotas_keeps_its_text() {
     let rows: Vec<_> = file.values.into_iter().map(Arc::new).collect();
     assert_eq!(StoredQuota::render(file.version, &rows, &()), text);
 }
+
+/// A table that skips two checkpoints, with all its entries in the journal.
+fn large(folder: &Path) -> Topics {
+    let table = Topics::open(folder).unwrap();
+    let numbers = 0..2 * file::ENTRIES_PER_CHECKPOINT;
+    let topics = numbers.map(|it| TopicConfig::named(format!("t{it}")));
+    table.put(topics.collect(), NOW).unwrap();
+    table
+}
+
+#[test]
+fn a_large_table_that_keeps_changing_is_written_less_often() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = large(folder.path());
+    let written = [(); 6].map(|()| {
+        table.touch(NOW).unwrap();
+        table.checkpoint().unwrap();
+        table.journal.lock().is_empty()
+    });
+    assert_eq!(written, [false, false, true, false, false, true]);
+}
+
+#[test]
+fn a_promotion_does_not_wait_for_the_write_of_a_large_table_and_its_changes_survive() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = large(folder.path());
+    let promote_meanwhile = |text: &[u8]| {
+        assert!(!table.journal.is_locked());
+        table.begin_state(7, NOW)?;
+        table.remove("t0", NOW)?;
+        files::write_json(&table.path, text)
+    };
+    for _ in 0..3 {
+        table.checkpoint_with(promote_meanwhile).unwrap();
+    }
+    let after_crash = Topics::open(folder.path()).unwrap();
+    assert_eq!(after_crash.version().state_version, 7);
+    assert_eq!(after_crash.snapshot(), table.snapshot());
+    assert!(!after_crash.rewind());
+    for _ in 0..3 {
+        table.checkpoint().unwrap();
+    }
+    assert!(table.journal.lock().is_empty());
+}

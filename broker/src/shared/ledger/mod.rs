@@ -43,6 +43,10 @@ pub(crate) fn offset_bytes(queues: usize) -> usize {
     8192 + 256 * queues
 }
 
+pub(crate) fn read_bytes(filter_bytes: usize) -> usize {
+    2048 + 16 * filter_bytes
+}
+
 /// Of a light queue, or of an offset in one.
 pub(crate) fn light_bytes(names: &[&str]) -> usize {
     128 + 2 * names.iter().map(|name| name.len()).sum::<usize>()
@@ -130,7 +134,7 @@ impl Shared {
 
     /// The same for a read with so many bytes of filter, which grows when it is compiled.
     pub(crate) fn hold_read(&self, call: &Call<'_>, text: usize) -> Result<Arc<Charge>, Failure> {
-        self.hold(call, Kept::Read, 2048 + 16 * text).map(Arc::new)
+        self.hold(call, Kept::Read, read_bytes(text)).map(Arc::new)
     }
 
     /// Charges the sender for all these keys with their bytes, or for none.

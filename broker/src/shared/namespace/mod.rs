@@ -173,8 +173,8 @@ impl<'s, 'a> Resolver<'s, 'a> {
     }
 
     fn has_topics(self) -> bool {
-        let namespaces = self.shared.sessions.namespaces();
-        namespaces.has_topics(self.shared.tables.topics(), self.namespace)
+        let topics = self.shared.tables.topics();
+        !self.namespace.contains('%') && topics.has_prefix(&format!("{}%", self.namespace))
     }
 
     /// The prefixed form of `name`, if `applies` says that it is the one to use.

@@ -1,18 +1,15 @@
 //! What a broker remembers about namespaces.
 //!
-//! **Invariant:** every table is bounded by the open connections, the topics, or a constant.
+//! **Invariant:** every table is bounded by the open connections or a constant.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::HashMap,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
-use rmq_protocol::body::{DataVersion, TopicConfig};
 use rmq_types::limits::TOPIC_BYTES_MAX;
-
-use crate::metadata::ConfigTable;
 
 /// Longer than any request waits between its admission and its handler.
 const REMEMBERED_FOR: Duration = Duration::from_mins(5);
@@ -59,8 +56,6 @@ impl Decisions {
 pub(crate) struct Namespaces {
     /// The namespace in each connection's last heartbeat.
     clients: Mutex<HashMap<u64, Arc<str>>>,
-    /// The namespaces that have topics, as of a version of the topic table.
-    in_use: Mutex<(Option<DataVersion>, HashSet<Box<str>>)>,
     decisions: [Mutex<Decisions>; 3],
 }
 
@@ -76,17 +71,6 @@ impl Namespaces {
 
     pub(crate) fn of_client(&self, connection: u64) -> Option<Arc<str>> {
         self.clients.lock().get(&connection).cloned()
-    }
-
-    pub(super) fn has_topics(&self, topics: &ConfigTable<TopicConfig>, namespace: &str) -> bool {
-        let mut in_use = self.in_use.lock();
-        if in_use.0 != Some(topics.version()) {
-            let (version, all) = topics.snapshot();
-            let prefixes = all.iter().filter_map(|it| it.topic_name.split_once('%'));
-            let prefixes = prefixes.map(|(prefix, _)| prefix.into()).collect();
-            *in_use = (Some(version), prefixes);
-        }
-        in_use.1.contains(namespace)
     }
 
     /// Whether a request that was read at `since` uses the name `prefixed`: if `applies` holds now, or has held for

@@ -144,12 +144,27 @@ pub(crate) struct MemberKind {
     pub consume_type: ConsumeType,
 }
 
+/// The topic and group of every subscription, so that a topic's groups are found without a search.
+#[derive(Debug, Default)]
+struct Readers(BTreeSet<(String, String)>);
+
+impl Readers {
+    fn add(&mut self, topic: &str, group: &str) {
+        self.0.insert((topic.to_owned(), group.to_owned()));
+    }
+
+    fn remove(&mut self, topic: String, group: &str) {
+        self.0.remove(&(topic, group.to_owned()));
+    }
+}
+
 /// All groups.
 #[derive(Debug)]
 pub(crate) struct Consumers<C> {
     groups: HashMap<String, Group<C>>,
     /// Connection and group of every member.
     joined: BTreeSet<(u64, String)>,
+    readers: Readers,
     /// Groups with a change that their members have not been told of.
     postponed: BTreeSet<String>,
 }
@@ -159,6 +174,7 @@ impl<C> Default for Consumers<C> {
         Self {
             groups: HashMap::new(),
             joined: BTreeSet::new(),
+            readers: Readers::default(),
             postponed: BTreeSet::new(),
         }
     }
@@ -195,9 +211,15 @@ impl<C: Clone> Consumers<C> {
         } else {
             entry.fingerprint = beat.fingerprint;
         }
-        let subscriptions = beat
-            .subscriptions
-            .is_some_and(|list| subscribe(&mut entry.subscriptions, list, now));
+        let subscriptions = beat.subscriptions.is_some_and(|list| {
+            subscribe(
+                &mut entry.subscriptions,
+                &mut self.readers,
+                group,
+                list,
+                now,
+            )
+        });
         GroupChange {
             members,
             subscriptions,
@@ -228,6 +250,11 @@ impl<C: Clone> Consumers<C> {
         self.joined_by(connection).filter_map(describe).collect()
     }
 
+    pub(crate) fn is_member(&self, group: &str, connection: u64) -> bool {
+        let group = self.groups.get(group);
+        group.is_some_and(|it| it.members.contains_key(&connection))
+    }
+
     fn joined_by(&self, connection: u64) -> impl Iterator<Item = &String> {
         self.joined
             .range((connection, String::new())..)
@@ -251,6 +278,9 @@ impl<C: Clone> Consumers<C> {
         self.joined.remove(&(connection, group.to_owned()));
         let was_in = entry.members.remove(&connection).is_some();
         if entry.members.is_empty() {
+            for (topic, _) in entry.subscriptions.drain() {
+                self.readers.remove(topic, group);
+            }
             self.groups.remove(group);
         }
         was_in
@@ -274,13 +304,17 @@ impl<C: Clone> Consumers<C> {
                 }
                 is_alive
             });
-            group
+            let is_gone = group.members.is_empty();
+            let ended = group
                 .subscriptions
-                .retain(|_, sub| now.since(sub.seen) <= subscription_millis);
+                .extract_if(|_, sub| is_gone || now.since(sub.seen) > subscription_millis);
+            for (topic, _) in ended {
+                self.readers.remove(topic, name);
+            }
             if group.members.len() < before {
                 changed.push(name.clone());
             }
-            !group.members.is_empty()
+            !is_gone
         });
         changed
     }
@@ -303,6 +337,13 @@ impl<C: Clone> Consumers<C> {
         self.groups.get(group).is_some_and(|group| {
             !group.subscriptions.is_empty() && group.fingerprint == fingerprint
         })
+    }
+
+    /// Whether a group is online with subscriptions, of which none is to this topic.
+    #[must_use]
+    pub(crate) fn leaves_out(&self, group: &str, topic: &str) -> bool {
+        let topics = self.groups.get(group).map(|it| &it.subscriptions);
+        topics.is_some_and(|it| !it.is_empty() && !it.contains_key(topic))
     }
 
     /// How the members of a group share.
@@ -384,10 +425,9 @@ impl<C: Clone> Consumers<C> {
     /// Groups that subscribe to a topic.
     #[must_use]
     pub(crate) fn groups_of(&self, topic: &str) -> Vec<String> {
-        self.groups
-            .iter()
-            .filter(|(_, group)| group.subscriptions.contains_key(topic))
-            .map(|(name, _)| name.clone())
+        let from = self.readers.0.range((topic.to_owned(), String::new())..);
+        from.take_while(|(read, _)| read == topic)
+            .map(|(_, group)| group.clone())
             .collect()
     }
 
@@ -422,6 +462,8 @@ impl<C: Clone> Consumers<C> {
 /// Newer subscriptions replace older ones; topics that a full heartbeat leaves out are dropped.
 fn subscribe(
     table: &mut HashMap<String, Subscription>,
+    readers: &mut Readers,
+    group: &str,
     list: &[SubscriptionData],
     now: Timestamp,
 ) -> bool {
@@ -435,6 +477,7 @@ fn subscribe(
             old.seen = now;
         } else {
             changed = true;
+            readers.add(&data.topic, group);
             table.insert(
                 data.topic.clone(),
                 Subscription {
@@ -446,7 +489,9 @@ fn subscribe(
     }
     let before = table.len();
     let kept: HashSet<&str> = list.iter().map(|data| data.topic.as_str()).collect();
-    table.retain(|topic, _| kept.contains(topic.as_str()));
+    for (topic, _) in table.extract_if(|topic, _| !kept.contains(topic.as_str())) {
+        readers.remove(topic, group);
+    }
     changed || table.len() < before
 }
 
@@ -532,6 +577,29 @@ mod tests {
         table.heartbeat("g", beat(1, 0, Some(&[sub("t", 4)])));
         let found = table.subscription("g", "t");
         assert!(matches!(found, Found::Yes(subscription) if subscription.sub_version == 5));
+    }
+
+    #[test]
+    fn a_topic_lists_a_group_only_until_its_subscription_ends_in_any_way() {
+        let mut table = Consumers::default();
+        let both = [sub("t", 1), sub("t2", 1)];
+        for (group, millis) in [
+            ("kept", 9),
+            ("left", 9),
+            ("moved", 9),
+            ("old", 6),
+            ("silent", 0),
+        ] {
+            table.heartbeat(group, beat(1, millis, Some(&both)));
+        }
+        table.leave("left", 1);
+        table.heartbeat("moved", beat(1, 9, Some(&both[1..])));
+        table.expire(at(10), 5, 100);
+        assert_eq!(table.groups_of("t"), ["kept", "old"]);
+        table.expire(at(10), 5, 2);
+        assert_eq!(table.groups_of("t2"), ["kept", "moved"]);
+        table.leave_all(1);
+        assert!(table.readers.0.is_empty());
     }
 
     #[test]

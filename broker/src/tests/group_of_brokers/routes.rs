@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
 use rmq_namesrv::{NameServer, NamesrvOptions};
 use rmq_net::IoThreads;
 use rmq_protocol::{
-    body::{KvTable, TopicRouteData},
+    body::{KvTable, RegisterBrokerBody, TopicConfig, TopicConfigList, TopicRouteData},
     remoting::{Command, request_code as code},
 };
 use rmq_testing::eventually;
@@ -13,6 +14,7 @@ use rmq_types::SystemClock;
 use std::sync::Arc;
 
 use super::Group;
+use crate::tests::{Peer, ok};
 
 /// Ids and addresses of the group in a topic's route.
 async fn members(group: &Group, server: &str, topic: &str) -> Option<BTreeMap<i64, String>> {
@@ -64,6 +66,63 @@ async fn a_new_master_takes_the_place_of_the_old_one_in_every_route() {
     })
     .await;
     shows(&group, second).await;
+    group.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn with_many_topics_a_replica_registers_none_and_a_new_master_takes_the_routes_first() {
+    let requests = Arc::new(Mutex::new(Vec::new()));
+    let received = Arc::clone(&requests);
+    let names = Peer::start(move |request| {
+        if request.code == code::REGISTER_BROKER {
+            received.lock().push(request.clone());
+        }
+        Command::response(0, 0)
+    });
+    let mut group = Group::start(2, &format!("namesrvAddr={}\n", names.address()), &[]).await;
+    let master = group.in_sync(1).await;
+    let topics = (0..300).map(|number| TopicConfig::named(format!("T{number}")));
+    let list = TopicConfigList {
+        topic_config_list: topics.collect(),
+    };
+    let create = Command::request(code::UPDATE_AND_CREATE_TOPIC_LIST).with_body(list.to_json());
+    ok(group.brokers[master].call(create).await);
+    let replica = &group.brokers[1 - master];
+    let address = replica.address().to_owned();
+    let tables = |as_master: bool| {
+        let mut all = requests.lock().clone();
+        all.retain(|it| it.ext.get("brokerAddr") == Some(address.as_str()));
+        all.retain(|it| (it.ext.get("brokerId") == Some("0")) == as_master);
+        let table = |it: &Command| {
+            let body = RegisterBrokerBody::decode(&it.body, false, 0, it.version);
+            body.unwrap().topic_config_serialize_wrapper
+        };
+        all.iter().map(table).collect::<Vec<_>>()
+    };
+    eventually("the replica has the topics", async || {
+        replica.shared().tables.topics().contains("T299")
+    })
+    .await;
+    requests.lock().clear();
+    replica.shared().peers.registrar.refresh();
+    eventually("the replica registers no topics", async || {
+        tables(false)
+            .iter()
+            .any(|it| it.topic_config_table.is_empty())
+    })
+    .await;
+
+    group.brokers[master].kill();
+    eventually("the new master registers", async || tables(true).len() >= 2).await;
+    let sent = tables(true);
+    assert!(sent[0].topic_config_table.is_empty());
+    assert!(sent[1].topic_config_table.contains_key("T299"));
+    assert_ne!(sent[0].data_version, sent[1].data_version);
+    assert_eq!(
+        sent[0].data_version.state_version,
+        sent[1].data_version.state_version
+    );
+    group.brokers[master].start_again().await;
     group.stop().await;
 }
 

@@ -43,8 +43,8 @@ pub struct Registration {
     pub topics: Vec<TopicSettings>,
     /// Topics it named that were left out because they cannot be served.
     pub topics_skipped: usize,
-    /// Whether `topics` is the whole table: topics not in it are gone from the broker.
-    pub topics_complete: bool,
+    /// Whether `topics` is the whole table: topics not in it are gone from the broker. Java's brokers do not say.
+    pub topics_complete: Option<bool>,
     /// Static topics.
     pub mappings: Vec<(TopicName, Mapping)>,
     /// Its filter servers; `None` leaves them as they are.
@@ -314,7 +314,9 @@ impl RouteTable {
         }
         let changed =
             !matches!(previous, Previous::Same(version) if version == registration.version);
-        let complete = registration.topics_complete || self.policy.delete_topic_with_registration;
+        let complete = registration
+            .topics_complete
+            .unwrap_or(self.policy.delete_topic_with_registration);
         let rules = TopicRules {
             all: changed,
             read_only: is_prime_replica && group.acting_master,

@@ -19,7 +19,7 @@ use crate::route::{ListenerAddresses, QueueSettings, Registration, TopicSettings
 /// From here on the body holds more than the topic table (`V3_0_11`).
 const VERSION_WHOLE_BODY: i32 = 37;
 const ADDR_BYTES_MAX: usize = 280;
-/// Field by which our own brokers say that the topics they send are all they have.
+/// Field by which our own brokers say whether the topics they send are all they have.
 const COMPLETE_FIELD: &str = "topicTableComplete";
 /// Field with the addresses that our own brokers have for additional listeners.
 const LISTENERS_FIELD: &str = "advertisedListeners";
@@ -50,6 +50,7 @@ pub(super) fn read(call: &Call<'_>) -> Result<Registration, Refusal> {
             "skipping topics with an invalid name or invalid queue counts"
         );
     }
+    let complete = call.header.ext.get(COMPLETE_FIELD);
     Ok(Registration {
         cluster,
         broker,
@@ -63,7 +64,7 @@ pub(super) fn read(call: &Call<'_>) -> Result<Registration, Refusal> {
         version: wrapper.data_version,
         topics,
         topics_skipped,
-        topics_complete: call.header.ext.is_true(COMPLETE_FIELD),
+        topics_complete: complete.map(|it| it.eq_ignore_ascii_case("true")),
         mappings: wrapper
             .topic_queue_mapping_info_map
             .into_iter()

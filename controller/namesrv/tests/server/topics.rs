@@ -120,6 +120,15 @@ async fn a_topic_missing_in_a_complete_table_leaves_that_broker() {
 }
 
 #[tokio::test]
+async fn a_registration_that_says_it_is_partial_deletes_no_route() {
+    let rig = Rig::with("deleteTopicWithBrokerRegistration=true");
+    rig.done(registration("a", 0)).await;
+    let part = registration_of("a", 0, 2, &["T"]);
+    rig.done(part.with_ext("topicTableComplete", "false")).await;
+    assert!(rig.route("U").await.is_some());
+}
+
+#[tokio::test]
 async fn a_topic_is_registered_for_brokers_that_are_there() {
     let rig = Rig::start();
     rig.done(registration("a", 0)).await;

@@ -116,6 +116,7 @@ const DECLARED: &[(&str, &str, &str)] = &[
     ("rocketmq_lite_topics", "gauge", "topic"),
     ("rocketmq_lite_topics_expired_total", "counter", "topic"),
     ("rocketmq_messages_out_total", "counter", GROUP_LABELS),
+    ("rocketmq_metrics_merged_series", "gauge", "metric"),
     ("rocketmq_migration_behind_bytes", "gauge", ""),
     ("rocketmq_migration_failing", "gauge", ""),
     ("rocketmq_migration_phase", "gauge", "phase"),

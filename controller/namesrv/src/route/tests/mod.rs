@@ -56,7 +56,7 @@ pub(super) fn broker(name: &str, id: u64) -> Registration {
         version: version(1),
         topics: vec![topic("T"), topic("U")],
         topics_skipped: 0,
-        topics_complete: false,
+        topics_complete: None,
         mappings: Vec::new(),
         filter_servers: None,
         connection: ConnectionToken(1),

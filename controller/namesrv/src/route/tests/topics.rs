@@ -70,7 +70,7 @@ fn topics_missing_in_a_complete_table_are_removed_from_that_broker_only() {
         let mut fewer = broker("a", 0);
         fewer.version = version(2);
         fewer.topics = vec![topic("T"), topic("V")];
-        fewer.topics_complete = !by_policy;
+        fewer.topics_complete = (!by_policy).then_some(true);
         accepted(&mut table, fewer);
         assert_eq!(perm(&table, "U", "a"), None);
         assert_eq!(perm(&table, "U", "b"), Some(6));

@@ -1,6 +1,6 @@
 //! Summaries of whole brokers: their topics and groups, their producers, and what a user may see.
 //!
-//! **Invariant:** the number of requests does not grow with the number of topics or groups.
+//! **Invariant:** no request is about a single topic or group.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,10 @@ impl AdminClient {
     /// The topics and groups of the broker at `addr`. Java brokers report fewer figures.
     pub async fn activity_at(&self, addr: &str) -> Result<Activity, AskError> {
         let request = Command::request(GET_ACTIVITY);
-        match self.fetch(addr, request, Activity::from_json).await {
+        match self
+            .fetch_pages(addr, request, Activity::from_json, join_activity)
+            .await
+        {
             Err(error) if error.is_unsupported() => self.activity_from_tables(addr).await,
             outcome => outcome,
         }
@@ -24,11 +27,12 @@ impl AdminClient {
 
     async fn activity_from_tables(&self, addr: &str) -> Result<Activity, AskError> {
         let topics = self.topic_configs_at(addr).await?;
-        let mut backlogs: BTreeMap<String, Vec<TopicBacklog>> = self
-            .consume_stats_at(addr)
-            .await?
-            .map(|(group, topics)| (group, topics.iter().filter_map(backlog).collect()))
-            .collect();
+        let mut backlogs: BTreeMap<String, Vec<TopicBacklog>> = BTreeMap::new();
+        let add = |group, topics: Vec<ConsumeStats>| {
+            let of_group = backlogs.entry(group).or_default();
+            of_group.extend(topics.iter().filter_map(backlog));
+        };
+        self.each_consume_stats(addr, add).await?;
         let groups = self
             .groups_at(addr)
             .await?
@@ -49,7 +53,10 @@ impl AdminClient {
     /// `NO_PERMISSION` only if it cannot authenticate the user.
     pub async fn visible_names_at(&self, addr: &str) -> Result<VisibleNames, AskError> {
         let request = Command::request(GET_VISIBLE_NAMES);
-        match self.fetch(addr, request, VisibleNames::from_json).await {
+        match self
+            .fetch_pages(addr, request, VisibleNames::from_json, join_names)
+            .await
+        {
             Err(error) if error.is_unsupported() => {}
             outcome => return outcome,
         }
@@ -68,6 +75,28 @@ impl AdminClient {
     pub async fn producers_at(&self, addr: &str) -> Result<ProducerTable, AskError> {
         let request = Command::request(request_code::GET_ALL_PRODUCER_INFO);
         self.fetch(addr, request, ProducerTable::from_json).await
+    }
+}
+
+fn join_activity(all: &mut Activity, page: Activity) {
+    all.topics.extend(page.topics);
+    for group in page.groups {
+        match all.groups.last_mut() {
+            Some(last) if last.name == group.name => {
+                last.pops |= group.pops;
+                last.topics.extend(group.topics);
+            }
+            _ => all.groups.push(group),
+        }
+    }
+}
+
+fn join_names(all: &mut VisibleNames, page: VisibleNames) {
+    all.topics.extend(page.topics);
+    all.groups.extend(page.groups);
+    for (action, resources) in page.changes.into_iter().flatten() {
+        let changes = all.changes.get_or_insert_default();
+        changes.entry(action).or_default().extend(resources);
     }
 }
 

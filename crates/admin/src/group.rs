@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 
 use rmq_protocol::{
-    body::{SubscriptionGroupConfig, SubscriptionGroupWrapper},
-    header::{DeleteGroup, GroupHeader},
+    body::SubscriptionGroupConfig,
+    header::{DeleteGroup, GroupHeader, NAMES_FIELD, NAMES_MAX},
     remoting::{Command, request_code, response_code},
 };
 use rmq_types::{GroupName, TopicName, system};
 
 use crate::{
     AdminClient, Answers, AskError, LiteChange, Scope, Target, TargetError, TopicDeletion,
-    answers::ask_all, client::request, topic_delete::Reach,
+    answers::ask_all, client::request, pages::read_groups, topic_delete::Reach,
 };
 
 /// Settings to give a group; what is `None` keeps its value, or gets the default in a new group.
@@ -132,7 +132,7 @@ impl AdminClient {
         addr: &str,
         group: &GroupName,
     ) -> Result<Option<SubscriptionGroupConfig>, AskError> {
-        match self.groups_at(addr).await {
+        match self.groups_including(addr, &[group.as_str()]).await {
             Err(error) if error.code() == Some(response_code::NO_PERMISSION) => {}
             listed => return Ok(listed?.remove(group.as_str())),
         }
@@ -154,8 +154,21 @@ impl AdminClient {
     /// All groups of the broker at `addr` (code 201).
     pub async fn groups_at(&self, addr: &str) -> Result<Groups, AskError> {
         let request = Command::request(request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG);
-        let wrapper = self.fetch(addr, request, SubscriptionGroupWrapper::from_json);
-        Ok(wrapper.await?.subscription_group_table)
+        self.fetch_pages(addr, request, read_groups, Extend::extend)
+            .await
+    }
+
+    /// Those of these groups that the broker at `addr` has (code 201). Java's and older brokers add all their others.
+    pub async fn groups_including(&self, addr: &str, names: &[&str]) -> Result<Groups, AskError> {
+        if names.is_empty() {
+            return Ok(Groups::new());
+        }
+        let mut request = Command::request(request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG);
+        if names.len() <= NAMES_MAX {
+            request.ext.set(NAMES_FIELD, names.join(","));
+        }
+        self.fetch_pages(addr, request, read_groups, Extend::extend)
+            .await
     }
 
     /// Creates a group on every broker of `scope`, or changes it where it is (codes 201 and 200).

@@ -1,4 +1,4 @@
-//! How far every group is, in one question to each broker.
+//! How far every group is, in one listing from each broker.
 //!
 //! **Invariant:** lag is never negative, and a group that has no offset anywhere is listed with
 //! zeros. Progress queue by queue is in `progress`.
@@ -42,8 +42,19 @@ impl GroupLag {
 /// Every group of one broker.
 pub type GroupLags = BTreeMap<String, GroupLag>;
 
-/// Messages not yet consumed on one broker, by group and topic.
-pub type TopicLags = BTreeMap<String, BTreeMap<String, i64>>;
+/// Which groups have offsets in which topics on one broker.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopicReaders {
+    /// Lines of `topic@group`. Maps of sets would take ten times the memory, and the operator keeps these.
+    lines: String,
+}
+
+impl TopicReaders {
+    /// Each pair of a topic and a group.
+    pub fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.lines.lines().filter_map(|line| line.split_once('@'))
+    }
+}
 
 impl AdminClient {
     /// How far every group is on each broker of `scope` (code 317).
@@ -57,45 +68,49 @@ impl AdminClient {
 
     /// How far every group is on the broker at `addr` (code 317).
     pub async fn group_lags_at(&self, addr: &str) -> Result<GroupLags, AskError> {
-        let groups = self.consume_stats_at(addr).await?;
-        Ok(groups
-            .map(|(group, topics)| (group, sum(&topics)))
-            .collect())
-    }
-
-    /// Messages not yet consumed on the broker at `addr`, by group and topic; groups without an
-    /// offset there are left out, and so are queues that take no sends (code 317).
-    pub async fn topic_lags_at(&self, addr: &str) -> Result<TopicLags, AskError> {
-        let mut lags = TopicLags::new();
-        for (group, topics) in self.consume_stats_at(addr).await? {
-            for stats in &topics {
-                let of_group = lags.entry(group.clone()).or_default();
-                if let Some(queue) = stats.offset_table.keys().next() {
-                    of_group.insert(queue.topic.clone(), sum(std::slice::from_ref(stats)).lag);
-                }
-            }
-        }
+        let mut lags = GroupLags::new();
+        let add = |group, topics: Vec<ConsumeStats>| {
+            let lag = lags.entry(group).or_default();
+            *lag = sum(*lag, &topics);
+        };
+        self.each_consume_stats(addr, add).await?;
         Ok(lags)
     }
 
-    pub(crate) async fn consume_stats_at(
+    /// The subscriptions on the broker at `addr`, without topics that have no write queues (code 317).
+    pub async fn topic_readers_at(&self, addr: &str) -> Result<TopicReaders, AskError> {
+        let mut lines = String::new();
+        let add = |group: String, topics: Vec<ConsumeStats>| {
+            for queue in topics.iter().filter_map(|it| it.offset_table.keys().next()) {
+                lines.extend([queue.topic.as_str(), "@", group.as_str(), "\n"]);
+            }
+        };
+        self.each_consume_stats(addr, add).await?;
+        lines.shrink_to_fit();
+        Ok(TopicReaders { lines })
+    }
+
+    /// A group may come several times, with other topics. One queue may stand for all of its topic.
+    pub(crate) async fn each_consume_stats(
         &self,
         addr: &str,
-    ) -> Result<impl Iterator<Item = (String, Vec<ConsumeStats>)>, AskError> {
+        mut add: impl FnMut(String, Vec<ConsumeStats>),
+    ) -> Result<(), AskError> {
         let header = GetBrokerConsumeStats { is_order: false };
         let request = request(request_code::GET_BROKER_CONSUME_STATS, &header);
-        let list = self
-            .fetch(addr, request, ConsumeStatsList::from_json)
+        let add = |page: ConsumeStatsList| {
+            for (group, topics) in page.consume_stats_list.into_iter().flatten() {
+                add(group, topics);
+            }
+        };
+        self.each_page(addr, request, ConsumeStatsList::from_json, add)
             .await?;
-        Ok(list.consume_stats_list.into_iter().flatten())
+        Ok(())
     }
 }
 
-fn sum(topics: &[ConsumeStats]) -> GroupLag {
-    let mut sum = GroupLag {
-        topics: topics.len(),
-        ..GroupLag::default()
-    };
+fn sum(mut sum: GroupLag, topics: &[ConsumeStats]) -> GroupLag {
+    sum.topics += topics.len();
     for stats in topics {
         sum.tps += stats.consume_tps;
         for queue in stats.offset_table.values() {
@@ -132,9 +147,12 @@ mod tests {
 
     #[test]
     fn topics_are_added_up_and_no_queue_counts_below_zero() {
-        let lag = sum(&[stats(10, 4, 6), stats(3, 9, 0), stats(2, -1, 0)]);
+        let lag = sum(
+            GroupLag::default(),
+            &[stats(10, 4, 6), stats(3, 9, 0), stats(2, -1, 0)],
+        );
         assert_eq!((lag.topics, lag.lag, lag.in_flight), (3, 8, 2));
         assert!((lag.tps - 4.5).abs() < 1e-9);
-        assert_eq!(sum(&[]), GroupLag::default());
+        assert_eq!(sum(lag, &[]), lag);
     }
 }

@@ -49,6 +49,7 @@ mod migration;
 mod offset;
 mod order;
 mod order_view;
+mod pages;
 mod problem;
 mod progress;
 mod quota;
@@ -106,19 +107,20 @@ pub use history::ResentLetters;
 pub use holdings::{Part, Remains};
 pub use inventory::{Inventory, JavaVersion, OldConsumerGroup, OldGroup, OldMaster, OldNameServer};
 pub use keep_order::{OrderError, OrderPreview};
-pub use lag::{GroupLag, GroupLags, TopicLags};
+pub use lag::{GroupLag, GroupLags, TopicReaders};
 pub use lite::{
     ExpiryPreview, LaggingLiteTopic, LiteChange, LiteClient, LiteExpiry, LiteExpiryError, LiteLags,
     LiteMessage, LiteMove, LiteName, LiteOffsetError, LiteParent, LiteProgress, LiteTopic,
     OnBroker,
 };
 pub use message::{BodyForm, Message, Unreadable};
-pub use metadata::{Metadata, is_own_topic};
+pub use metadata::{Metadata, MetadataHashes, is_own_topic};
 pub use migration::{
     CutOverError, GroupMigration, MigrationRoute, MigrationView, OldConsumer, OldConsumers,
 };
 pub use offset::{ResetOutcome, ResetTo};
 pub use order_view::{order_text, order_wait};
+pub use pages::Extract;
 pub use problem::{Fault, Problem, ends_by_itself};
 pub use progress::{BrokerProgress, GroupProgress, Members, QueueProgress};
 pub use quota::{ListedQuota, QuotaChange, QuotaOutcome, Quotas};

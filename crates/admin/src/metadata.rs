@@ -7,13 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_protocol::{
-    body::{PERM_WRITE, SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper},
+    body::{PERM_WRITE, SubscriptionGroupConfig, TopicConfig},
     order::is_kept,
     remoting::{Command, request_code},
 };
 use rmq_types::system;
 
-use crate::{AdminClient, AskError, client::request, topic::create_header};
+use crate::{
+    AdminClient, AskError, Extract, client::request, pages::read_topics, topic::create_header,
+};
 
 /// Topics and consumer groups of one broker, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,20 +42,47 @@ impl Metadata {
         (self.groups).retain(|name, _| !other.groups.contains_key(name));
         self
     }
+}
 
+/// The hash of a name, and that of its settings if they are shared.
+type Hashed = (u64, Option<u64>);
+
+/// A broker's [`Metadata`] as hashes, which are small enough to keep between reconciles.
+#[derive(Clone, Debug, Default)]
+pub struct MetadataHashes {
+    topics: Extract<Hashed>,
+    groups: Extract<Hashed>,
+}
+
+impl MetadataHashes {
     /// By a hash of each topic's and group's name, a hash of its settings; none for a topic that is not
-    /// [`Self::shared`].
+    /// [`Metadata::shared`].
     #[must_use]
-    pub fn hashes(&self, placed: &BTreeSet<String>) -> BTreeMap<u64, Option<u64>> {
-        let named = |kind: &[u8], name: &str| fnv(fnv(FNV_START, kind), name.as_bytes());
-        let topics = self.topics.iter().map(|(name, topic)| {
-            let settings = is_shared(topic, placed).then(|| fnv(FNV_START, &topic.to_json()));
-            (named(b"t", name), settings)
-        });
-        let groups = (self.groups.iter())
-            .map(|(name, group)| (named(b"g", name), Some(fnv(FNV_START, &group.to_json()))));
-        topics.chain(groups).collect()
+    pub fn by_name(&self, placed: &BTreeSet<String>) -> BTreeMap<u64, Option<u64>> {
+        let rows = self.topics.rows().iter().chain(self.groups.rows());
+        let mut all: BTreeMap<_, _> = rows.copied().collect();
+        for topic in placed {
+            all.entry(hash_name(b"t", topic))
+                .and_modify(|it| *it = None);
+        }
+        all
     }
+}
+
+fn hash_name(kind: &[u8], name: &str) -> u64 {
+    fnv(fnv(FNV_START, kind), name.as_bytes())
+}
+
+fn hash_topic(name: &str, topic: &TopicConfig) -> Hashed {
+    let settings = is_shared(topic, &BTreeSet::new()).then(|| fnv(FNV_START, &topic.to_json()));
+    (hash_name(b"t", name), settings)
+}
+
+fn hash_group(name: &str, group: &SubscriptionGroupConfig) -> Hashed {
+    (
+        hash_name(b"g", name),
+        Some(fnv(FNV_START, &group.to_json())),
+    )
 }
 
 fn is_shared(topic: &TopicConfig, placed: &BTreeSet<String>) -> bool {
@@ -77,8 +106,27 @@ impl AdminClient {
         addr: &str,
     ) -> Result<BTreeMap<String, TopicConfig>, AskError> {
         let request = Command::request(request_code::GET_ALL_TOPIC_CONFIG);
-        let wrapper = self.fetch(addr, request, TopicConfigWrapper::from_json);
-        Ok(wrapper.await?.topic_config_table)
+        self.fetch_pages(addr, request, read_topics, Extend::extend)
+            .await
+    }
+
+    /// The hashes of [`Self::metadata`]. Only a table that has changed since `known` is fetched.
+    pub async fn metadata_hashes(
+        &self,
+        addr: &str,
+        cluster: &str,
+        broker: &str,
+        mut known: MetadataHashes,
+    ) -> Result<MetadataHashes, AskError> {
+        let topic = |name: String, it: TopicConfig| {
+            (!is_own_topic(&name, cluster, broker)).then(|| hash_topic(&name, &it))
+        };
+        let group = |name: String, it: SubscriptionGroupConfig| {
+            (!system::is_system_group(&name)).then(|| hash_group(&name, &it))
+        };
+        self.refresh_topics(addr, &mut known.topics, topic).await?;
+        self.refresh_groups(addr, &mut known.groups, group).await?;
+        Ok(known)
     }
 
     /// Topics and groups of the broker at `addr`, of the group `broker` in `cluster` (codes 21 and
@@ -204,8 +252,7 @@ mod tests {
             all.topics.insert(name.to_owned(), topic);
         }
         let placed = ["placed".to_owned()].into();
-        let hashes = all.hashes(&placed);
-        assert_eq!((hashes.len(), hashes.values().flatten().count()), (3, 1));
+        assert_eq!(hash_topic("left", &all.topics["left"]).1, None);
         let shared = all.shared(&placed);
         assert_eq!(shared.topics.keys().collect::<Vec<_>>(), ["open"]);
     }
@@ -215,14 +262,14 @@ mod tests {
         let mut one = Metadata::default();
         one.topics.insert("a".to_owned(), TopicConfig::named("a"));
         let mut other = one.clone();
-        let hashes = |of: &Metadata| of.hashes(&BTreeSet::new());
+        let hashes = |of: &Metadata| hash_topic("a", &of.topics["a"]);
         assert_eq!(hashes(&one), hashes(&other));
         other.topics.get_mut("a").unwrap().read_queue_nums = 4;
         assert_ne!(hashes(&one), hashes(&other));
-        assert!(hashes(&one).keys().eq(hashes(&other).keys()));
+        assert_eq!(hashes(&one).0, hashes(&other).0);
         let group = SubscriptionGroupConfig::named("a");
         other.groups.insert("a".to_owned(), group);
-        assert_eq!(hashes(&other).len(), 2);
+        assert_ne!(hashes(&other).0, hash_group("a", &other.groups["a"]).0);
         let missing = other.missing_in(&one);
         assert_eq!((missing.topics.len(), missing.groups.len()), (0, 1));
     }

@@ -144,7 +144,13 @@ impl AdminClient {
             topic_list: None,
         };
         let request = request(code, &header);
-        let stats = self.fetch(addr, request, ConsumeStats::from_json).await?;
+        let join = |all: &mut ConsumeStats, page: ConsumeStats| {
+            all.consume_tps += page.consume_tps;
+            all.offset_table.extend(page.offset_table);
+        };
+        let stats = self
+            .fetch_pages(addr, request, ConsumeStats::from_json, join)
+            .await?;
         let members = self.members(addr, group).await?;
         let queues = stats
             .offset_table

@@ -110,7 +110,10 @@ impl AdminClient {
             topic: topic.map(|topic| topic.as_str().into()),
         };
         let request = request(GET_RETENTION, &header);
-        self.fetch(addr, request, RetentionReport::from_json).await
+        let join =
+            |all: &mut RetentionReport, page: RetentionReport| all.topics.extend(page.topics);
+        self.fetch_pages(addr, request, RetentionReport::from_json, join)
+            .await
     }
 
     /// What `change` would do to the messages of a topic on each master of `scope`. `None` where the topic is

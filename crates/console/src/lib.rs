@@ -1,7 +1,7 @@
 //! The web console: pages rendered on the server, each of which is also a JSON endpoint.
 //!
 //! `frame` takes a request through the security checks to a handler and renders the result.
-//! `monitor` reads the cluster in the background, so that lists and plots cost the brokers nothing.
+//! `monitor` reads the cluster in the background while the console is in use, and lists and plots share what it reads.
 //!
 //! `frame` checks the Host header, the CSRF token and the login, then calls a handler with an admin client that signs
 //! as the user. The handler's `View` becomes JSON, or a page through a template in `web/`. A change is a `Plan`, which

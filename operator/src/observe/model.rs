@@ -310,8 +310,8 @@ pub struct BrokerSeen {
     pub commit: Option<String>,
     /// The keys in force.
     pub config: BTreeMap<String, String>,
-    /// Its topics and consumer groups without the system's own, as [`rmq_admin::Metadata::hashes`] gives
-    /// them; none when they could not be read.
+    /// Its topics and consumer groups without the system's own, as [`rmq_admin::MetadataHashes`] gives
+    /// them; none when they could not be read. Only one member of a group is asked: its master, if it has one.
     pub metadata: Option<BTreeMap<u64, Option<u64>>>,
     /// Topics of which a master holds messages beyond their read queues.
     pub hidden_topics: Vec<String>,

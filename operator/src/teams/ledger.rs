@@ -71,7 +71,11 @@ impl Ledger {
     }
 
     /// Takes in what the masters have. Only a reading of all of them frees anything.
-    pub(crate) fn read(&mut self, found: Vec<(String, Amounts)>, is_complete: bool) {
+    pub(crate) fn read(
+        &mut self,
+        found: impl IntoIterator<Item = (String, Amounts)>,
+        is_complete: bool,
+    ) {
         if is_complete {
             self.0.retain(|_, it| it[1] > 0);
             self.0.values_mut().for_each(|it| *it = [0, 0, it[1]]);

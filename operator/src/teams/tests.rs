@@ -138,7 +138,7 @@ fn a_place_is_free_only_once_all_brokers_lack_what_held_it() {
     // The first reading overtakes the creation, and the last misses a broker.
     for (found, is_complete) in [(None, true), (Some("a-1"), true), (None, false)] {
         let found = found.map(|name| (name.to_owned(), ledger::of_group()));
-        books.read(Vec::from_iter(found), is_complete);
+        books.read(found, is_complete);
         assert!(!fits(&mut books, "a-2"));
     }
     books.read(vec![("b-1".to_owned(), ledger::of_group())], true);
@@ -206,7 +206,7 @@ proptest! {
                 broker.insert(user.username().to_owned(), quota);
             }
             if is_read {
-                books.read(broker.iter().map(|(name, it)| (name.clone(), ledger::of_user(*it))).collect(), true);
+                books.read(broker.iter().map(|(name, it)| (name.clone(), ledger::of_user(*it))), true);
             }
             let rate: u64 = broker.values().map(|it| it.send_messages_per_second.unwrap()).sum();
             prop_assert!(rate <= 100 && broker.len() <= 4);

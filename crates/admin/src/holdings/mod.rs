@@ -5,6 +5,8 @@
 mod change;
 mod remains;
 
+use std::collections::BTreeSet;
+
 use rmq_protocol::{
     body::{GroupList, Holding, HoldingKind, Holdings, OtherReaders},
     header::{GET_HOLDINGS, GetHoldings, READERS_ONLY, TopicHeader},
@@ -12,9 +14,12 @@ use rmq_protocol::{
 };
 use rmq_types::{GroupName, TopicName};
 
-use crate::{AdminClient, Answers, AskError, Scope, TargetError, client::request};
+use crate::{AdminClient, Answers, AskError, Extract, Scope, TargetError, client::request};
 
 pub use remains::Remains;
+
+/// Other readers are sent with every page, so a longer list is first cut down to those that matter.
+const READERS_SENT_AS_GIVEN: usize = 2000;
 
 /// The part of a broker that a list is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,8 +119,21 @@ impl AdminClient {
         part: Part<'_>,
         others: &OtherReaders,
     ) -> Result<Holdings, AskError> {
-        let request = request(GET_HOLDINGS, &part.header()).with_body(others.to_json());
-        match self.fetch(addr, request, Holdings::from_json).await {
+        let readers: usize = others.readers.values().map(BTreeSet::len).sum();
+        let body = if part == Part::Broker && readers > READERS_SENT_AS_GIVEN {
+            Box::pin(self.unknown_at(addr, others)).await?.to_json()
+        } else {
+            others.to_json()
+        };
+        let request = request(GET_HOLDINGS, &part.header()).with_body(body);
+        let join = |all: &mut Holdings, page: Holdings| {
+            all.items.extend(page.items);
+            all.newest_at = all.newest_at.max(page.newest_at);
+        };
+        match self
+            .fetch_pages(addr, request, Holdings::from_json, join)
+            .await
+        {
             Err(error) if error.is_unsupported() => {
                 let problem = "the broker runs Java or an older release, which cannot list them";
                 Ok(Holdings {
@@ -123,7 +141,70 @@ impl AdminClient {
                     newest_at: None,
                 })
             }
-            other => other,
+            other => other.map(added_up),
         }
+    }
+
+    /// Those of `others` that read a topic of the broker at `addr` and have no offset there.
+    async fn unknown_at(
+        &self,
+        addr: &str,
+        others: &OtherReaders,
+    ) -> Result<OtherReaders, AskError> {
+        let mut topics = Extract::<String>::default();
+        self.refresh_topics(addr, &mut topics, |name, _| Some(name))
+            .await?;
+        let known = self.topic_readers_at(addr).await?;
+        let known: BTreeSet<_> = known.pairs().collect();
+        let mut unknown = OtherReaders::default();
+        for topic in topics.rows() {
+            for group in others.readers.get(topic).into_iter().flatten() {
+                if !known.contains(&(topic.as_str(), group.as_str())) {
+                    let of_topic = unknown.readers.entry(topic.clone()).or_default();
+                    of_topic.insert(group.clone());
+                }
+            }
+        }
+        Ok(unknown)
+    }
+}
+
+/// Several pages may count messages of one kind, topic and group, or name the same problem.
+fn added_up(mut holdings: Holdings) -> Holdings {
+    holdings.items.sort();
+    holdings.items.dedup_by(|next, first| {
+        let is_same =
+            (next.kind, &next.topic, &next.group) == (first.kind, &first.topic, &first.group);
+        if is_same && let (Some(sum), Some(more)) = (&mut first.messages, next.messages) {
+            *sum = sum.saturating_add(more);
+            return true;
+        }
+        next == first
+    });
+    holdings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_counts_of_pages_add_up_and_what_is_unknown_stays_so() {
+        let retries = |group, count| Holding::counted(HoldingKind::Retry, "T", Some(group), count);
+        let unknown = || Holding::unknown(HoldingKind::Retry, "too many");
+        let pages = Holdings {
+            items: vec![
+                retries("a", 2),
+                unknown(),
+                retries("b", 1),
+                retries("a", 2),
+                unknown(),
+            ],
+            newest_at: None,
+        };
+        assert_eq!(
+            added_up(pages).items,
+            [unknown(), retries("a", 4), retries("b", 1)]
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Reads the cluster in the background and keeps the latest snapshots and an hour of history.
 //!
-//! **Invariant:** the load on the brokers does not depend on how many people have the console open.
+//! **Invariant:** the load on the brokers does not depend on how many people have the console open, and there is
+//! none while nobody has.
 
 mod history;
 mod inventory;
@@ -33,6 +34,8 @@ const MAP_INTERVAL: Duration = Duration::from_secs(1);
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(8);
 /// How long a vanished broker group stays on the map if the NameServers, like Java's, forget it.
 const VANISHED_GROUP_SHOWN: Duration = Duration::from_mins(10);
+/// How long the cluster is still read after a page last showed a snapshot.
+const IN_USE_FOR: Duration = Duration::from_mins(15);
 
 /// A snapshot, and how many changes the console had made before it was taken.
 struct Published<T> {
@@ -43,6 +46,8 @@ struct Published<T> {
 pub(crate) struct Monitor {
     options: Options,
     generation: watch::Sender<u64>,
+    /// When a page last asked for a snapshot; `None` while nothing is being read.
+    used_at: watch::Sender<Option<Instant>>,
     inventory: watch::Sender<Published<Inventory>>,
     map: watch::Sender<Published<ClusterMap>>,
     pub(crate) history: Mutex<History>,
@@ -55,6 +60,7 @@ impl Monitor {
         Self {
             options,
             generation: watch::Sender::new(1),
+            used_at: watch::Sender::new(None),
             inventory: watch::Sender::new(Published {
                 generation: 0,
                 value: Err(starting()),
@@ -82,6 +88,7 @@ impl Monitor {
     }
 
     async fn latest<T>(&self, snapshots: &watch::Sender<Published<T>>) -> Result<Arc<T>> {
+        self.used_at.send_replace(Some(Instant::now()));
         let wanted = *self.generation.borrow();
         let mut receiver = snapshots.subscribe();
         // After the wait an older snapshot will do, because pages show its age.
@@ -94,10 +101,29 @@ impl Monitor {
     }
 
     pub(crate) async fn run(&self) {
-        tokio::join!(
-            Box::pin(self.follow_inventory()),
-            Box::pin(self.follow_map())
-        );
+        loop {
+            let _ = self.used_at.subscribe().wait_for(Option::is_some).await;
+            tokio::select! {
+                () = Box::pin(self.follow_inventory()) => {}
+                () = Box::pin(self.follow_map()) => {}
+                () = self.until_unused() => {}
+            }
+            // Plots would draw a line across the time in which nothing is read.
+            *self.history.lock() = History::default();
+            self.pauses.lock().interrupt();
+            self.invalidate();
+        }
+    }
+
+    async fn until_unused(&self) {
+        loop {
+            sleep(MAP_INTERVAL).await;
+            let expire =
+                |at: &mut Option<Instant>| at.take_if(|at| at.elapsed() >= IN_USE_FOR).is_some();
+            if self.used_at.send_if_modified(expire) {
+                return;
+            }
+        }
     }
 
     async fn follow_inventory(&self) {
@@ -193,4 +219,36 @@ fn samples<'a>(inventory: &'a Inventory, map: Option<&ClusterMap>) -> Vec<histor
         ));
     }
     samples
+}
+
+#[cfg(test)]
+mod tests {
+    use rmq_admin::{AdminClient, AdminOptions};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_cluster_is_read_only_while_pages_ask_for_it() {
+        let monitor = Monitor::new(Options::new(AdminClient::new(&[], AdminOptions::default())));
+        let reads = async || {
+            let map = monitor.map.subscribe();
+            let inventory = monitor.inventory.subscribe();
+            sleep(Duration::from_mins(1)).await;
+            [map.has_changed().unwrap(), inventory.has_changed().unwrap()]
+        };
+        let visits = async {
+            for _ in 0..2 {
+                assert_eq!(reads().await, [false; 2]);
+                let map = monitor.map.subscribe();
+                let _ = monitor.map().await;
+                assert!(map.has_changed().unwrap(), "a visitor gets a new snapshot");
+                assert_eq!(reads().await, [true; 2]);
+                sleep(IN_USE_FOR).await;
+            }
+        };
+        tokio::select! {
+            () = monitor.run() => unreachable!(),
+            () = visits => {}
+        }
+    }
 }

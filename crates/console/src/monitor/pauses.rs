@@ -47,6 +47,13 @@ impl Pauses {
         }
     }
 
+    /// Surveys have stopped, so the next one bounds no pause.
+    pub(super) fn interrupt(&mut self) {
+        for group in self.0.values_mut() {
+            group.writable = None;
+        }
+    }
+
     pub(crate) fn measured(&mut self, broker: &str, epoch: i32, millis: i64) {
         self.0
             .entry(broker.to_owned())

@@ -61,8 +61,8 @@ impl Group {
         let is_empty = group.queues().next().is_none() && group.consumption().is_none();
         let name = group.name.as_str();
         if is_empty && cx.monitor().inventory().await?.groups.get(name).is_none() {
-            let tables = cx.admin().groups(&cx.scope()).await?;
-            if !tables.successes().any(|(_, all)| all.contains_key(name)) {
+            let tables = cx.admin().has_group(&group.name, &cx.scope()).await?;
+            if !tables.successes().any(|(_, has)| *has) {
                 // The group may exist only on a broker that did not respond.
                 if let Some((_, error)) = tables.failures().next() {
                     return Err(error.into());

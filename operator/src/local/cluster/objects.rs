@@ -164,7 +164,8 @@ async fn put_group(
     group: &ConsumerGroup,
 ) -> Result<(), Failure> {
     let retention = dead_letters(group)?;
-    let has = admin.groups_at(at).await?.remove(group.group_name());
+    let name = group.group_name();
+    let has = admin.groups_including(at, &[name]).await?.remove(name);
     let wanted = wanted_group(group, has.as_ref());
     let has = has.as_ref();
     if copied::wins(group, group.spec.managed, broker) {

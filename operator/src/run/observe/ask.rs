@@ -26,8 +26,6 @@ pub(crate) struct BrokerToAsk {
     pub(crate) page: Option<String>,
     /// What its clients should be told.
     pub(crate) intended: Option<String>,
-    /// Name of the group in routes.
-    pub(crate) broker_name: String,
 }
 
 /// What a broker said.
@@ -177,21 +175,11 @@ fn leader_of(view: Answer<ControllerBelief>) -> Answer<Option<i32>> {
 }
 
 /// Asks every broker.
-pub(crate) async fn brokers(
-    admin: &AdminClient,
-    cluster: &str,
-    placed: &BTreeSet<String>,
-    asked: Vec<BrokerToAsk>,
-) -> Vec<BrokerSaid> {
+pub(crate) async fn brokers(admin: &AdminClient, asked: Vec<BrokerToAsk>) -> Vec<BrokerSaid> {
     futures::stream::iter(asked)
         .map(|ask| async move {
             let broker = match &ask.address {
-                Ok(address) => answer(
-                    check(admin, address, || {
-                        broker(admin, cluster, placed, address, &ask)
-                    })
-                    .await,
-                ),
+                Ok(address) => answer(check(admin, address, || broker(admin, address, &ask)).await),
                 Err(reason) => Answer::Unknown(reason.clone()),
             };
             BrokerSaid {
@@ -236,8 +224,6 @@ fn answer<T>(result: Result<T, AskError>) -> Answer<T> {
 
 async fn broker(
     admin: &AdminClient,
-    cluster: &str,
-    placed: &BTreeSet<String>,
     address: &str,
     ask: &BrokerToAsk,
 ) -> Result<BrokerSeen, AskError> {
@@ -247,12 +233,8 @@ async fn broker(
             None => Ok(Vec::new()),
         }
     };
-    let (config, runtime, metadata, risks) = tokio::try_join!(
-        admin.broker_config(address),
-        admin.runtime(address),
-        admin.metadata(address, cluster, &ask.broker_name),
-        risks
-    )?;
+    let (config, runtime, risks) =
+        tokio::try_join!(admin.broker_config(address), admin.runtime(address), risks)?;
     Ok(BrokerSeen {
         broker_id: number(&config, "brokerId").unwrap_or_default(),
         own_id: runtime.controller_id,
@@ -262,7 +244,7 @@ async fn broker(
         intended_address: ask.intended.clone(),
         version: runtime.rmq_version,
         commit: runtime.rmq_commit,
-        metadata: Some(metadata.hashes(placed)),
+        metadata: None,
         hidden_topics: runtime.hidden.into_keys().collect(),
         max_offset: runtime.log_end.unwrap_or_default(),
         disk_used_permille: runtime
@@ -392,9 +374,8 @@ mod tests {
             address: Err("the pod has no address yet".to_owned()),
             page: None,
             intended: None,
-            broker_name: "broker-0".to_owned(),
         };
-        let said = brokers(&admin, "c", &BTreeSet::new(), vec![ask]).await;
+        let said = brokers(&admin, vec![ask]).await;
         let reason = || "the pod has no address yet".to_owned();
         assert_eq!(said[0].broker, Answer::Unknown(reason()));
     }

@@ -7,9 +7,9 @@ use super::ask::{BrokerToAsk, number, twice};
 use super::readers;
 use crate::observe::{Answer, Backlog, GroupSeen, Observed};
 use crate::run::cluster::objects::Parts;
-use rmq_admin::{AdminClient, AskError, Part, order_wait};
+use rmq_admin::{AdminClient, AskError, Extract, Part, order_wait};
 use rmq_operator_api::{Expendable, ScaleInPolicy};
-use rmq_protocol::body::{HoldingKind, Holdings, OtherReaders};
+use rmq_protocol::body::{HoldingKind, Holdings, OtherReaders, TopicConfig};
 use rmq_protocol::order::is_kept;
 use rmq_types::{Clock as _, SystemClock, TopicName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ pub(crate) async fn add(
         .filter_map(|(at, group)| Some((*at, readers::address(brokers, *at, group.master())?)))
         .collect();
     let known = readers::refresh(parts, admin, brokers, groups, !drained.is_empty());
-    let Some(known) = Box::pin(known).await else {
+    let Some(known) = Box::pin(known).await.filter(|_| !drained.is_empty()) else {
         return;
     };
     let others = OtherReaders {
@@ -79,13 +79,17 @@ async fn backlog(
 
 /// Why a fixed list of queues still needs the group. Closing a group diverts none of its keys.
 async fn needed_for_order(admin: &AdminClient, address: &str) -> Result<Option<String>, AskError> {
-    for (name, config) in admin.topic_configs_at(address).await? {
-        let (true, Ok(name)) = (is_kept(&config.attributes), TopicName::parse(&name)) else {
+    let mut kept = Extract::<(String, i32)>::default();
+    let pick =
+        |name, it: TopicConfig| is_kept(&it.attributes).then_some((name, it.write_queue_nums));
+    admin.refresh_topics(address, &mut kept, pick).await?;
+    for (name, write_queues) in kept.rows() {
+        let Ok(name) = TopicName::parse(name) else {
             continue;
         };
         let why = match admin.order_status(&name).await {
             Ok(status) if let Some(why) = status.as_ref().and_then(order_wait) => why,
-            Ok(_) if config.write_queue_nums == 0 => continue,
+            Ok(_) if *write_queues == 0 => continue,
             Ok(_) => "it lists this group; see its Topic, or use `admin topic scale`".to_owned(),
             Err(error) => error.to_string(),
         };

@@ -15,6 +15,7 @@ pub(super) mod readers;
 mod refused;
 mod replicas;
 mod stranded;
+pub(super) mod tables;
 
 use crate::build::HTTP_PORT_NAME;
 use crate::build::labels::Component as BuildComponent;
@@ -122,10 +123,9 @@ async fn seen(parts: Parts<'_>) -> Observed {
         })
         .collect();
     let asked = to_ask(parts, &sight, &groups);
-    let placed = topic::placed(context, cluster);
     let (views, said, ruled) = tokio::join!(
         ask::name_servers(&admin, cluster.cluster_name(), name_servers),
-        ask::brokers(&admin, cluster.cluster_name(), &placed, asked.clone()),
+        ask::brokers(&admin, asked.clone()),
         ask::controllers(&admin, controllers, &names)
     );
     for answer in said {
@@ -149,6 +149,7 @@ async fn seen(parts: Parts<'_>) -> Observed {
         }
         ask_classes(parts, &sight, *index, group).await;
     }
+    Box::pin(tables::add(parts, &admin, &asked, &mut groups)).await;
     backlog::add(parts, &admin, &asked, &mut groups).await;
     Observed {
         fresh: true,
@@ -498,7 +499,6 @@ fn to_ask(parts: Parts<'_>, sight: &Sight, groups: &BTreeMap<i32, GroupSeen>) ->
                     .get(&pod.name)
                     .or_else(|| own_address(build.advertised_from(), found?))
                     .map(|ip| socket_text(ip, build.advertised_port(*index, pod.ordinal))),
-                broker_name: group.broker_name.clone(),
             });
         }
     }

@@ -12,7 +12,7 @@ use crate::run::cluster::objects::Parts;
 use crate::run::runtime::context::key;
 use futures::StreamExt as _;
 use parking_lot::Mutex;
-use rmq_admin::{AdminClient, TopicLags};
+use rmq_admin::{AdminClient, TopicReaders};
 use rmq_types::system;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -40,7 +40,7 @@ struct Remembered {
     /// The names when the groups were last asked.
     names: Arc<Names>,
     /// Each group's last answer, with the names at that time.
-    answers: BTreeMap<i32, (Arc<Names>, Arc<Readers>)>,
+    answers: BTreeMap<i32, (Arc<Names>, Arc<TopicReaders>)>,
 }
 
 /// What is known about the readers of a cluster.
@@ -55,9 +55,15 @@ impl Known {
     pub(super) fn readers(&self) -> Readers {
         let mut all = Readers::new();
         for (_, readers) in self.remembered.answers.values() {
-            for (topic, groups) in readers.iter() {
-                let of_topic = all.entry(topic.clone()).or_default();
-                of_topic.extend(groups.iter().cloned());
+            for (topic, group) in readers.pairs() {
+                // What the system reads on one broker says nothing of another, and a retry topic names its reader.
+                if !system::is_system_topic(topic)
+                    && !topic.starts_with(system::RETRY_PREFIX)
+                    && !system::is_system_group(group)
+                {
+                    let of_topic = all.entry(topic.to_owned()).or_default();
+                    of_topic.insert(group.to_owned());
+                }
             }
         }
         all
@@ -132,7 +138,7 @@ pub(super) fn address(brokers: &[BrokerToAsk], group: i32, ordinal: Option<i32>)
 }
 
 /// A member that has the group's offsets.
-fn witness(group: &GroupSeen) -> Option<i32> {
+pub(super) fn witness(group: &GroupSeen) -> Option<i32> {
     let mut ordinals = group.known_brokers().map(|(ordinal, _)| ordinal);
     (group.master()).or_else(|| ordinals.find(|ordinal| group.in_sync(*ordinal)))
 }
@@ -148,18 +154,8 @@ fn names(groups: &BTreeMap<i32, GroupSeen>) -> Names {
         .collect()
 }
 
-async fn ask(admin: &AdminClient, address: Option<String>) -> Result<Readers, String> {
+async fn ask(admin: &AdminClient, address: Option<String>) -> Result<TopicReaders, String> {
     let address = address.ok_or("no member that is in sync responds")?;
-    let lags = check(admin, &address, || admin.topic_lags_at(&address)).await;
-    let lags: TopicLags = lags.map_err(|error| error.to_string())?;
-    let mut readers = Readers::new();
-    // What the system reads on one broker says nothing of another.
-    for (group, topics) in lags {
-        for topic in topics.into_keys() {
-            if !system::is_system_topic(&topic) && !system::is_system_group(&group) {
-                readers.entry(topic).or_default().insert(group.clone());
-            }
-        }
-    }
-    Ok(readers)
+    let read = check(admin, &address, || admin.topic_readers_at(&address)).await;
+    read.map_err(|error| error.to_string())
 }

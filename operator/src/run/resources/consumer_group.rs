@@ -116,11 +116,9 @@ impl BrokerResource for ConsumerGroup {
                 let has = target
                     .context
                     .group_tables
-                    .recent(&address, admin.groups_at(&address));
+                    .recent_group(admin, &address, name.as_str());
                 let why = match Box::pin(has).await {
-                    Ok(has) => {
-                        (!has.contains_key(name.as_str())).then(|| copied::DELETED.to_owned())
-                    }
+                    Ok(has) => has.is_none().then(|| copied::DELETED.to_owned()),
                     Err(error) => Some(error.to_string()),
                 };
                 if let Some(why) = why {
@@ -246,28 +244,27 @@ async fn at_broker(
     address: &str,
 ) -> Result<bool, AskError> {
     let (tables, name) = (&context.group_tables, group.group_name());
-    let recent = tables.recent(address, admin.groups_at(address)).await?;
-    if let Some(same) = settled(group, recent.get(name)) {
+    let recent = tables.recent_group(admin, address, name).await?;
+    if let Some(same) = settled(group, recent.as_ref()) {
         return Ok(same);
     }
-    if !recent.contains_key(name) && group.spec.managed == ManagedMode::Full {
-        drop(recent);
+    if recent.is_none() && group.spec.managed == ManagedMode::Full {
         let new = wanted(group, None);
         admin.change_group_config(address, None, &new).await?;
         tables.note(address, name.to_owned(), new);
         return Ok(true);
     }
     // What was so a moment ago is too little to change anything.
-    let has = tables.anew(address, admin.groups_at(address)).await?;
-    if let Some(same) = settled(group, has.get(name)) {
+    let has = tables.current_group(admin, address, name).await?;
+    if let Some(same) = settled(group, has.as_ref()) {
         return Ok(same);
     }
-    let wanted = wanted(group, has.get(name));
+    let wanted = wanted(group, has.as_ref());
     admin
-        .change_group_config(address, has.get(name), &wanted)
+        .change_group_config(address, has.as_ref(), &wanted)
         .await?;
-    let now = tables.anew(address, admin.groups_at(address)).await?;
-    Ok(now.get(name) == Some(&wanted))
+    let now = tables.current_group(admin, address, name).await?;
+    Ok(now == Some(wanted))
 }
 
 /// Whether a broker has the group as it is written; none when it is to be sent there.

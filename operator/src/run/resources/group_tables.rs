@@ -1,11 +1,11 @@
-//! What brokers said of all their consumer groups a moment ago: a broker tells its whole table or nothing,
-//! and each `ConsumerGroup` asks about one line of it. Their quotas are kept in the same way.
+//! What brokers said of all their consumer groups a moment ago: an older broker sends its whole table,
+//! although each `ConsumerGroup` asks about one line of it. Their quotas are kept in the same way.
 //!
 //! **Invariant:** a table is never used for longer than [`KEPT`], and all of them together have at most
 //! [`GROUPS_MAX`] lines. Whoever changes a group asks its broker anew, or notes the change.
 
 use parking_lot::Mutex;
-use rmq_admin::AskError;
+use rmq_admin::{AdminClient, AskError, Groups};
 use rmq_protocol::body::SubscriptionGroupConfig;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -35,6 +35,38 @@ impl<K, V> Default for GroupTables<K, V> {
 struct Table<K, V> {
     asked_at: Instant,
     groups: Arc<BTreeMap<K, V>>,
+}
+
+impl GroupTables {
+    /// One group of a broker, from a moment ago if the broker sends whole tables.
+    pub(crate) async fn recent_group(
+        &self,
+        admin: &AdminClient,
+        address: &str,
+        name: &str,
+    ) -> Result<Option<SubscriptionGroupConfig>, AskError> {
+        match self.kept(address) {
+            Some(groups) => Ok(groups.get(name).cloned()),
+            None => self.current_group(admin, address, name).await,
+        }
+    }
+
+    /// One group as the broker has it now.
+    pub(crate) async fn current_group(
+        &self,
+        admin: &AdminClient,
+        address: &str,
+        name: &str,
+    ) -> Result<Option<SubscriptionGroupConfig>, AskError> {
+        let asked_at = Instant::now();
+        let groups: Arc<Groups> = Arc::new(admin.groups_including(address, &[name]).await?);
+        if groups.keys().any(|it| it != name) {
+            self.keep(address, asked_at, &groups);
+        } else {
+            self.0.lock().remove(address);
+        }
+        Ok(groups.get(name).cloned())
+    }
 }
 
 impl<K: Ord + Clone, V: Clone> GroupTables<K, V> {
@@ -108,7 +140,6 @@ impl<K: Ord + Clone, V: Clone> GroupTables<K, V> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rmq_admin::Groups;
     use std::cell::Cell;
 
     fn groups(count: usize) -> Groups {

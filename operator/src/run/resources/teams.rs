@@ -8,10 +8,11 @@ use super::lifecycle::{BrokerResource, NotApplied, in_force, objects, rank};
 use super::{acl_policy::ensure_access_control, user::unless_unsupported};
 use crate::run::{cluster::objects::Parts, runtime::context::key};
 use crate::teams::{Declared, Ledger, grant_of, ledger, warning};
-use rmq_admin::{AdminClient, AskError};
+use rmq_admin::{AdminClient, AskError, Extract};
 use rmq_operator_api::ConditionReason::{NotGranted, Unreachable};
 use rmq_operator_api::{RocketMQCluster, TeamGrant, TeamStatus, User, team_problems};
-use rmq_protocol::body::{QuotaKind, UserInfo};
+use rmq_protocol::body::{QuotaKind, TopicConfig, UserInfo};
+use std::collections::{BTreeSet, HashMap};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
@@ -21,6 +22,10 @@ use tokio::time::Instant;
 pub(crate) struct Books {
     ledger: Ledger,
     due: Option<Instant>,
+    /// The prefixes under which topics and groups are counted.
+    prefixes: BTreeSet<String>,
+    /// By the address of a master.
+    tables: HashMap<String, TeamTables>,
     was_ever_read: bool,
     /// Super users are the owner's, whatever their names.
     pub(super) supers: Vec<String>,
@@ -29,24 +34,70 @@ pub(crate) struct Books {
     pub(super) acl_edit: Arc<Mutex<()>>,
 }
 
+/// The teams' part of a master's tables.
+#[derive(Clone, Default)]
+struct TeamTables {
+    /// Each with its numbers of read and write queues.
+    topics: Extract<(String, i32, i32)>,
+    groups: Extract<String>,
+}
+
+impl TeamTables {
+    async fn refresh(
+        &mut self,
+        admin: &AdminClient,
+        master: &str,
+        prefixes: &BTreeSet<String>,
+    ) -> Result<(), AskError> {
+        let of_team = |name: String| {
+            prefixes
+                .iter()
+                .any(|it| name.starts_with(it))
+                .then_some(name)
+        };
+        let topic =
+            |name, it: TopicConfig| Some((of_team(name)?, it.read_queue_nums, it.write_queue_nums));
+        admin
+            .refresh_topics(master, &mut self.topics, topic)
+            .await?;
+        admin
+            .refresh_groups(master, &mut self.groups, |name, _| of_team(name))
+            .await
+    }
+
+    fn amounts(&self) -> impl Iterator<Item = (String, ledger::Amounts)> {
+        let topics = self.topics.rows().iter();
+        let topics =
+            topics.map(|(name, read, write)| (name.clone(), ledger::of_topic(*read, *write)));
+        let groups = self.groups.rows().iter();
+        topics.chain(groups.map(|name| (name.clone(), ledger::of_group())))
+    }
+}
+
 /// The books, with a recent reading of the masters.
 pub(super) async fn books(parts: Parts<'_>) -> OwnedMutexGuard<Books> {
     let all = &parts.context.teams;
     let books = Arc::clone(all.lock().entry(key(parts.cluster)).or_default());
     let mut it = books.lock_owned().await;
+    for grant in &parts.cluster.spec.teams {
+        if it.prefixes.insert(grant.prefix.clone()) {
+            it.tables.clear();
+            it.due = None;
+            it.was_ever_read = false;
+        }
+    }
     if it.due.is_some_and(|due| Instant::now() < due) {
         return it;
     }
     let (admin, found) = (&parts.identified_admin().await, &Mutex::new(Vec::new()));
     let supers = &Mutex::new(Vec::new());
+    let tables = &Mutex::new(HashMap::new());
+    let before = &*it;
     let read = |master: String| async move {
         let mut found = found.lock().await;
-        for (name, it) in admin.topic_configs_at(&master).await? {
-            let amounts = ledger::of_topic(it.read_queue_nums, it.write_queue_nums);
-            found.push((name, amounts));
-        }
-        let groups = admin.groups_at(&master).await?.into_keys();
-        found.extend(groups.map(|name| (name, ledger::of_group())));
+        let mut known = before.tables.get(&master).cloned().unwrap_or_default();
+        known.refresh(admin, &master, &before.prefixes).await?;
+        tables.lock().await.insert(master.clone(), known);
         if ensure_access_control(parts).is_ok() {
             let mut quotas = unless_unsupported(admin.quotas_at(&master).await)?;
             for user in admin.users_at(&master).await? {
@@ -61,7 +112,12 @@ pub(super) async fn books(parts: Parts<'_>) -> OwnedMutexGuard<Books> {
     };
     let outcome = on_every_master(parts, read).await;
     let (found, is_complete) = (found.lock().await.split_off(0), outcome.failed.is_empty());
-    it.ledger.read(found, is_complete);
+    let tables = std::mem::take(&mut *tables.lock().await);
+    it.ledger.read(
+        tables.values().flat_map(TeamTables::amounts).chain(found),
+        is_complete,
+    );
+    it.tables = tables;
     it.supers.retain(|_| outcome.applied.is_empty());
     it.supers.append(&mut *supers.lock().await);
     it.was_ever_read |= !outcome.applied.is_empty();

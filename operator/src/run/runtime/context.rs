@@ -14,7 +14,7 @@ use super::scope::{Stores, Watched};
 use crate::apply::{Applied, ApplyError, Class, StatusWriter, Writer};
 use crate::build::{Kind, Object};
 use crate::run::cluster::addresses::Refusals;
-use crate::run::observe::readers;
+use crate::run::observe::{readers, tables};
 use crate::run::resources::group_tables::GroupTables;
 use crate::run::resources::quota::QuotaTables;
 use crate::run::resources::teams::Books;
@@ -56,6 +56,7 @@ pub(crate) struct Context {
     pub(crate) namespace: Option<String>,
     pub(crate) teams: Mutex<HashMap<String, Arc<tokio::sync::Mutex<Books>>>>,
     pub(crate) readers: readers::Memory,
+    pub(crate) tables: Mutex<HashMap<String, tables::Hashes>>,
     pub(crate) refused_addresses: Refusals,
     failures: Mutex<HashMap<String, u32>>,
     /// Live keys that a program refused, by the UID of its pod; as many entries as there are such
@@ -81,6 +82,7 @@ impl Context {
             namespace: None,
             teams: Mutex::default(),
             readers: readers::Memory::default(),
+            tables: Mutex::default(),
             refused_addresses: Refusals::default(),
             client,
             stores,
@@ -244,6 +246,7 @@ impl Context {
         self.admin.forget(&name);
         self.teams.lock().remove(&name);
         self.readers.forget(&name);
+        self.tables.lock().remove(&name);
         self.writer
             .forget_cluster(&object.namespace().unwrap_or_default(), &object.name_any());
     }

@@ -280,6 +280,19 @@ fn with_queues(queues: i32) -> String {
 }
 
 #[tokio::test]
+async fn reconciles_fetch_each_version_of_a_table_once() {
+    let mut scene = running().await;
+    for broker in &mut scene.brokers {
+        broker.table_version = Some("1");
+    }
+    scene
+        .without_restart(|scene| scene.brokers[1].table_version = Some("2"))
+        .await;
+    assert_eq!(scene.brokers[0].tables_sent, ["1", "1"]);
+    assert_eq!(scene.brokers[1].tables_sent, ["1", "1", "2", "2"]);
+}
+
+#[tokio::test]
 async fn a_group_that_is_asked_for_again_keeps_its_queues_unless_its_disk_is_new() {
     for (permission, is_overwritten) in [("4", false), ("5", true)] {
         let mut scene = running().await;

@@ -8,6 +8,7 @@ use super::*;
 use bytes::{Buf as _, BytesMut};
 use rmq_net::tls::Transport;
 use rmq_protocol::body::{Holding, HoldingKind, Holdings, OtherReaders};
+use rmq_protocol::header::TABLE_VERSION_FIELD;
 use rmq_protocol::java_properties;
 use rmq_protocol::remoting::{Command, Serializer, Split, request_code as code, split_frame};
 use std::sync::Mutex;
@@ -37,6 +38,10 @@ pub(super) struct Broker {
     /// The one topic that it can have.
     pub(super) orders: moves::Orders,
     pub(super) limits: limits::Limits,
+    /// The version of its tables; an older broker names none.
+    pub(super) table_version: Option<&'static str>,
+    /// The version of each table that it has sent.
+    pub(super) tables_sent: Vec<&'static str>,
 }
 
 impl Broker {
@@ -81,6 +86,22 @@ impl Broker {
         );
         all.items.extend((self.left > 0).then_some(left));
         all
+    }
+
+    fn versioned_table(&mut self, request: &Command) -> Option<Command> {
+        let tables = [
+            code::GET_ALL_TOPIC_CONFIG,
+            code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
+        ];
+        let version = self
+            .table_version
+            .filter(|_| tables.contains(&request.code))?;
+        let response = Command::success(request.opaque).with_ext(TABLE_VERSION_FIELD, version);
+        if request.ext.get(TABLE_VERSION_FIELD) == Some(version) {
+            return Some(response.with_body("{}"));
+        }
+        self.tables_sent.push(version);
+        Some(response.with_body(self.answer(request)))
     }
 
     pub(super) fn answer(&mut self, request: &Command) -> String {
@@ -132,6 +153,7 @@ fn reply(all: &Answering, group: Option<usize>) -> Reply {
     Arc::new(move |request| {
         let mut all = all.lock().unwrap();
         let body = match group {
+            Some(index) if let Some(table) = all[index].versioned_table(request) => return table,
             Some(index) if let Some(answer) = all[index].limits.answer(request) => return answer,
             Some(index) if let Some(answer) = all[index].orders.answer(request) => return answer,
             Some(index) => all[index].answer(request),

@@ -221,10 +221,8 @@ impl Placement<'_> {
     async fn readers_at(self, at: &str) -> Result<Groups, AskError> {
         let mut names = self.admin.readers_at(at, self.name).await?;
         names.retain(|name| !system::is_system_group(name));
-        if names.is_empty() {
-            return Ok(Groups::new());
-        }
-        let mut groups = self.admin.groups_at(at).await?;
+        let wanted: Vec<_> = names.iter().map(String::as_str).collect();
+        let mut groups = self.admin.groups_including(at, &wanted).await?;
         groups.retain(|name, _| names.contains(name));
         Ok(groups)
     }
@@ -312,7 +310,8 @@ impl Placement<'_> {
     /// Brings the readers along. Brokers before 0.3.0 would let one without an offset begin at the end of a queue.
     async fn seat(self, at: &str, readers: &Groups, queues: i32) -> Result<(), AskError> {
         let (admin, topic) = (self.admin, self.name);
-        let known = admin.groups_at(at).await?;
+        let names: Vec<_> = readers.keys().map(String::as_str).collect();
+        let known = admin.groups_including(at, &names).await?;
         for (name, config) in readers {
             if !known.contains_key(name) {
                 admin.put_group_config(at, config).await?;

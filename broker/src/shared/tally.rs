@@ -17,8 +17,10 @@ use super::{QueueCursor, Shared};
 
 /// Bytes of records that one list reads to learn their topics.
 const READ_BYTES_MAX: usize = 256 << 20;
-/// What a record costs beyond its body and properties, which bounds their number.
+/// The least that a record costs beyond its body, which bounds their number.
 const RECORD_BYTES: usize = 2048;
+/// Properties are parsed, so long ones, such as a list of light queues, cost this many times their length.
+const PROPERTY_COST: usize = 8;
 const ALL_QUEUES: Range<u32> = 0..u32::MAX;
 
 #[derive(Debug, Default)]
@@ -85,7 +87,8 @@ impl<'a> Tally<'a> {
                 if offset >= offsets.end || self.read_bytes >= READ_BYTES_MAX {
                     return ControlFlow::Break(());
                 }
-                self.read_bytes += RECORD_BYTES + record.body.len() + record.properties.len();
+                let head = RECORD_BYTES.max(PROPERTY_COST * record.properties.len());
+                self.read_bytes += head + record.body.len();
                 visit(self, record);
                 ControlFlow::Continue(())
             });

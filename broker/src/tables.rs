@@ -4,11 +4,12 @@ mod light;
 
 use std::sync::{Arc, atomic::Ordering};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use rmq_protocol::{
     body::{
-        ConsumerOffsets, MessageRequestModes, SubscriptionGroupConfig, TopicConfig,
-        TopicConfigWrapper,
+        ConsumerOffsets, MessageRequestModes, SubscriptionGroupConfig, SubscriptionGroupWrapper,
+        TopicConfig, TopicConfigWrapper,
     },
     remoting::request_code,
 };
@@ -64,7 +65,7 @@ impl Topics {
 
 impl Subsystem for Topics {
     fn checkpoint(&self) -> Result<(), PersistError> {
-        self.table().compact()
+        self.table().checkpoint()
     }
 }
 
@@ -94,6 +95,16 @@ impl ReplicatedTable for Topics {
 
     fn request_code(&self) -> Option<i32> {
         Some(request_code::GET_ALL_TOPIC_CONFIG)
+    }
+
+    fn join_pages(&self, pages: &[Bytes]) -> Result<Vec<u8>, TakeOverError> {
+        let mut pages = pages.iter().map(|page| TopicConfigWrapper::from_json(page));
+        let mut whole = pages.next().transpose()?.unwrap_or_default();
+        for page in pages {
+            let page = page?;
+            whole.topic_config_table.extend(page.topic_config_table);
+        }
+        Ok(whole.to_json())
     }
 
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
@@ -156,7 +167,7 @@ impl Groups {
 
 impl Subsystem for Groups {
     fn checkpoint(&self) -> Result<(), PersistError> {
-        self.table().compact()
+        self.table().checkpoint()
     }
 }
 
@@ -183,6 +194,21 @@ impl ReplicatedTable for Groups {
 
     fn request_code(&self) -> Option<i32> {
         Some(request_code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG)
+    }
+
+    fn join_pages(&self, pages: &[Bytes]) -> Result<Vec<u8>, TakeOverError> {
+        let mut pages = pages
+            .iter()
+            .map(|page| SubscriptionGroupWrapper::from_json(page));
+        let mut whole = pages.next().transpose()?.unwrap_or_default();
+        for page in pages {
+            let page = page?;
+            whole
+                .subscription_group_table
+                .extend(page.subscription_group_table);
+            whole.forbidden_table.extend(page.forbidden_table);
+        }
+        Ok(whole.to_json())
     }
 
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
@@ -223,7 +249,7 @@ impl Offsets {
 
 impl Subsystem for Offsets {
     fn checkpoint(&self) -> Result<(), PersistError> {
-        self.table().flush(self.0.now())
+        self.table().checkpoint(self.0.now())
     }
 }
 
@@ -249,6 +275,17 @@ impl ReplicatedTable for Offsets {
         Some(request_code::GET_ALL_CONSUMER_OFFSET)
     }
 
+    fn join_pages(&self, pages: &[Bytes]) -> Result<Vec<u8>, TakeOverError> {
+        let mut pages = pages.iter().map(|page| ConsumerOffsets::from_json(page));
+        let mut whole = pages.next().transpose()?.unwrap_or_default();
+        for page in pages {
+            let page = page?;
+            whole.offset_table.extend(page.offset_table);
+            whole.reset_offset_table.extend(page.reset_offset_table);
+        }
+        Ok(whole.to_json())
+    }
+
     fn restore(&self, whole: &[u8]) -> Result<(), TakeOverError> {
         self.table().take_over(ConsumerOffsets::from_json(whole)?);
         Ok(())
@@ -264,19 +301,21 @@ impl ReplicatedTable for Offsets {
     }
 
     fn truncate(&self) {
-        self.table().clip(|topic, queue| {
-            let queue = u32::try_from(queue).ok()?;
-            let end = self.0.store.next_queue_offset(topic, queue).unwrap_or(0);
+        self.table().clip(|topic| {
+            let ends = self.0.store.next_queue_offsets(topic);
             // For revive topics the table holds the last finished record, as in Java.
-            Some(end - i64::from(topic.starts_with(system::REVIVE_TOPIC_PREFIX)))
+            let back = i64::from(topic.starts_with(system::REVIVE_TOPIC_PREFIX));
+            move |queue| ends.get(queue as usize).unwrap_or(&0) - back
         });
     }
 
     fn positions(&self) -> Vec<(Box<str>, u32, i64)> {
-        self.table().furthest(|topic, queue| {
-            self.0.store.next_queue_offset(topic, queue) <= Some(0)
-                && self.0.tables.topics().contains(topic)
-        })
+        let mut positions = self.table().furthest(|topic| {
+            let ends = self.0.store.next_queue_offsets(topic);
+            move |queue| ends.get(queue as usize).is_none_or(|end| *end == 0)
+        });
+        positions.retain(|(topic, ..)| self.0.tables.topics().contains(topic));
+        positions
     }
 
     fn stamp(&self) -> Option<(&'static str, Stamp)> {

@@ -17,7 +17,7 @@ use rmq_types::{GroupName, TopicName, limits, system};
 
 use super::{
     names_of,
-    page::{Asked, page},
+    page::{self, Asked},
 };
 use crate::{
     metadata::{GroupProblem, change_group_attributes},
@@ -129,15 +129,14 @@ pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 201.
 pub(crate) fn all(tables: &Tables, call: &Call<'_>) -> Answer {
     let header: GetAllGroups<'_> = call.decode()?;
-    let (data_version, groups) = tables.groups().snapshot();
     let asked = Asked {
         seq: call.header.ext.get("groupSeq").map(|_| header.group_seq),
         max: header.max_group_num,
         version: header.data_version.as_deref(),
     };
-    let range = page(asked, data_version, groups.len())?;
-    let shown = groups.get(range).unwrap_or_default();
-    let table: BTreeMap<_, _> = shown
+    let page = page::of_table(tables.groups(), call, asked)?;
+    let table: BTreeMap<_, _> = page
+        .rows
         .iter()
         .map(|group| {
             (
@@ -149,12 +148,13 @@ pub(crate) fn all(tables: &Tables, call: &Call<'_>) -> Answer {
     let mut forbidden_table = tables.groups().forbidden();
     forbidden_table.retain(|group, _| table.contains_key(group));
     let body = SubscriptionGroupWrapper {
-        data_version,
+        data_version: page.version,
         forbidden_table,
         subscription_group_table: table,
     };
-    Ok(success()
-        .with_ext("totalGroupNum", groups.len().to_string())
+    Ok(page
+        .response
+        .with_ext("totalGroupNum", page.total.to_string())
         .with_body(body.to_json()))
 }
 

@@ -22,6 +22,7 @@ pub(crate) mod metrics;
 mod page;
 pub(crate) mod progress;
 pub(crate) mod query;
+pub(crate) mod queue_ends;
 pub(crate) mod relay;
 pub(crate) mod reset;
 mod reset_notice;
@@ -60,13 +61,10 @@ fn check_not_system(shared: &Shared, topic: &str) -> Result<(), Failure> {
 /// Whether a group that is online leaves a topic out of its subscriptions: then its offsets there
 /// are remains, which figures leave out. A retry topic of pops goes with the topic that is popped.
 fn is_left_behind(sessions: &Sessions, group: &str, topic: &str) -> bool {
-    sessions.consumers().view(group).is_some_and(|view| {
-        // Light queues are read without a subscription.
-        !view.subscriptions.is_empty()
-            && !is_light(popped_topic(topic, group))
-            && !view.subscriptions.contains_key(topic)
-            && !view.subscriptions.contains_key(popped_topic(topic, group))
-    })
+    let popped = popped_topic(topic, group);
+    let consumers = sessions.consumers();
+    // Light queues are read without a subscription.
+    !is_light(popped) && consumers.leaves_out(group, topic) && consumers.leaves_out(group, popped)
 }
 
 /// The topics in which a group has offsets. Those in light queues count under their parent or `%LMQ%`.

@@ -1,104 +1,183 @@
-//! Pages of long tables (codes 21 and 201), as Java's `enableSplitMetadata` cuts them.
+//! Cuts listings into pages for our tools. The fields are in `rmq_protocol`'s `header/page.rs`.
 //!
-//! A caller that names no page gets everything. Pages belong to a version: when the table changed
-//! since, the first page comes again, so that a reader starts anew.
+//! A listing has one or more parts, each sorted by name, and a page continues after the last name of the one before.
+//! Java's pages, in `java`, begin again at every change and so may never end on a busy broker.
+//!
+//! **Invariant:** a row that exists throughout a listing is on exactly one page. The broker keeps nothing between pages.
 
-use std::ops::Range;
+mod java;
 
-use rmq_protocol::body::DataVersion;
+use std::sync::Arc;
 
-use crate::shared::Failure;
+use rmq_protocol::{
+    body::DataVersion,
+    header::{
+        FIRST_PAGE, NAMES_FIELD, NAMES_MAX, NEXT_PAGE_FIELD, PAGE_FIELD, TABLE_VERSION_FIELD,
+    },
+    remoting::Command,
+};
+use serde::{Deserialize, Serialize};
 
-/// Most entries of one page (`splitMetadataSize`).
-const PAGE_MAX: usize = 2000;
+use crate::{
+    metadata::{ConfigTable, Kind},
+    shared::{Call, Failure, success},
+};
 
-/// What a caller asked for.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Asked<'a> {
-    /// First entry.
-    pub(super) seq: Option<i32>,
-    /// Most entries.
-    pub(super) max: Option<i32>,
-    /// Version that the caller read before, as JSON.
-    pub(super) version: Option<&'a str>,
+pub(super) use java::Asked;
+
+/// A page ends once it has this many rows, or has taken as much work.
+const ROWS_MAX: usize = if cfg!(test) { 8 } else { 2000 };
+/// Reading this many queues is as much work as writing a row.
+const QUEUES_PER_ROW: usize = 4;
+
+/// Where a page begins.
+#[derive(Default, Serialize, Deserialize)]
+struct Cursor {
+    part: usize,
+    after: String,
+    carried: Option<String>,
 }
 
-/// Which of `total` sorted entries to give.
-pub(super) fn page(
+/// One page while it is being filled. The default takes a whole listing.
+#[derive(Default)]
+pub(super) struct Pager {
+    from: Cursor,
+    /// The number of the current part, from 1 on.
+    part: usize,
+    rows_left: Option<usize>,
+    next: Option<Cursor>,
+}
+
+impl Pager {
+    pub(super) fn of(call: &Call<'_>) -> Result<Self, Failure> {
+        let from = match call.header.ext.get(PAGE_FIELD) {
+            None => return Ok(Self::default()),
+            Some(FIRST_PAGE) => Cursor::default(),
+            Some(text) => serde_json::from_str(text).map_err(|_| {
+                Failure::parameter(format!(
+                    "{PAGE_FIELD} must be {FIRST_PAGE} or the {NEXT_PAGE_FIELD} of a response"
+                ))
+            })?,
+        };
+        Ok(Self {
+            from,
+            rows_left: Some(ROWS_MAX),
+            ..Self::default()
+        })
+    }
+
+    pub(super) fn is_paged(&self) -> bool {
+        self.rows_left.is_some()
+    }
+
+    /// What `first` returned on the first page of this listing.
+    pub(super) fn carried(&mut self, first: impl FnOnce() -> String) -> &str {
+        self.from.carried.get_or_insert_with(first)
+    }
+
+    /// Begins the next part. Returns the name after which it continues, or `None` if it belongs to other pages.
+    pub(super) fn begin_part(&mut self) -> Option<String> {
+        self.part += 1;
+        if self.part == self.from.part {
+            return Some(self.from.after.clone());
+        }
+        (self.next.is_none() && self.part > self.from.part).then(String::new)
+    }
+
+    /// Counts the rows of `name`. A name without rows never ends a page, so a cursor reveals no hidden name.
+    pub(super) fn is_full_after(&mut self, name: &str, rows: usize) -> bool {
+        self.rows_left = self.rows_left.map(|left| left.saturating_sub(rows));
+        if self.rows_left == Some(0) {
+            self.next = Some(Cursor {
+                part: self.part,
+                after: name.to_owned(),
+                carried: self.from.carried.clone(),
+            });
+        }
+        self.next.is_some()
+    }
+
+    /// A part that goes through a table. `add` returns how many rows it has added for an entry.
+    pub(super) fn each<K: Kind>(
+        &mut self,
+        table: &ConfigTable<K>,
+        mut add: impl FnMut(&Arc<K::Value>) -> usize,
+    ) {
+        let Some(after) = self.begin_part() else {
+            return;
+        };
+        for entry in table.after(&after) {
+            if self.is_full_after(K::name(&entry), add(&entry)) {
+                break;
+            }
+        }
+    }
+
+    /// The response, without its body.
+    pub(super) fn finish(self) -> Command {
+        match self.next {
+            Some(next) => success().with_ext(NEXT_PAGE_FIELD, serde_json::json!(next).to_string()),
+            None => success(),
+        }
+    }
+}
+
+/// What a row counts for if it sums up so many queues.
+pub(super) fn rows_for(queues: i32) -> usize {
+    1 + queues.max(0) as usize / QUEUES_PER_ROW
+}
+
+/// What a request of code 21 or 201 gets.
+pub(super) struct TablePage<V> {
+    pub(super) version: DataVersion,
+    pub(super) rows: Vec<Arc<V>>,
+    /// The rows of the whole table.
+    pub(super) total: usize,
+    /// It lacks its body.
+    pub(super) response: Command,
+}
+
+/// The rows that a request asks for, by our fields or else by Java's.
+pub(super) fn of_table<K: Kind>(
+    table: &ConfigTable<K>,
+    call: &Call<'_>,
     asked: Asked<'_>,
-    current: DataVersion,
-    total: usize,
-) -> Result<Range<usize>, Failure> {
-    if asked.seq.is_none() && asked.max.is_none() && asked.version.is_none() {
-        return Ok(0..total);
+) -> Result<TablePage<K::Value>, Failure> {
+    let mut pager = Pager::of(call)?;
+    if !pager.is_paged() {
+        let (version, all) = table.snapshot();
+        let range = java::page(asked, version, all.len())?;
+        return Ok(TablePage {
+            version,
+            rows: all.get(range).unwrap_or_default().to_vec(),
+            total: all.len(),
+            response: success(),
+        });
     }
-    let bad =
-        |name: &str, value: i32| Failure::parameter(format!("{name} {value} is out of range"));
-    let seq = asked.seq.unwrap_or(0);
-    let start = usize::try_from(seq).map_err(|_| bad("sequence number", seq))?;
-    let most = match asked.max {
-        None => PAGE_MAX,
-        Some(max) if max > 0 => PAGE_MAX.min(max as usize),
-        Some(max) => return Err(bad("page size", max)),
-    };
-    let known = match asked.version.map(str::trim).filter(|text| !text.is_empty()) {
-        None => None,
-        Some(text) => Some(DataVersion::from_json(text.as_bytes()).map_err(|error| {
-            Failure::system(format!(
-                "the custom field <dataVersion> is not a valid version: {error}"
-            ))
-        })?),
-    };
-    let start = if known == Some(current) {
-        start.min(total)
-    } else {
-        0
-    };
-    Ok(start..(start + most).min(total))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const VERSION: DataVersion = DataVersion {
-        counter: 3,
-        state_version: 0,
-        timestamp: 7,
-    };
-
-    fn ask(
-        seq: Option<i32>,
-        max: Option<i32>,
-        version: Option<&str>,
-    ) -> Result<Range<usize>, Failure> {
-        page(Asked { seq, max, version }, VERSION, 5000)
+    // Read before the rows, so that a caller never takes old rows for those of a new version.
+    let version = table.version();
+    let text = format!(
+        "{}.{}.{}",
+        version.state_version, version.counter, version.timestamp
+    );
+    let mut rows = Vec::new();
+    if let Some(names) = call.header.ext.get(NAMES_FIELD) {
+        if names.split(',').count() > NAMES_MAX {
+            return Err(Failure::parameter(format!(
+                "{NAMES_FIELD} may have at most {NAMES_MAX} names"
+            )));
+        }
+        rows.extend(names.split(',').filter_map(|name| table.get(name)));
+    } else if call.header.ext.get(TABLE_VERSION_FIELD) != Some(text.as_str()) {
+        pager.each(table, |row| {
+            rows.push(Arc::clone(row));
+            1
+        });
     }
-
-    #[test]
-    fn a_caller_that_names_no_page_gets_everything() {
-        assert_eq!(ask(None, None, None).unwrap(), 0..5000);
-    }
-
-    #[test]
-    fn pages_follow_each_other_while_the_version_stays() {
-        let same = r#"{"counter":3,"stateVersion":0,"timestamp":7}"#;
-        assert_eq!(ask(Some(0), Some(100), None).unwrap(), 0..100);
-        assert_eq!(ask(Some(100), Some(100), Some(same)).unwrap(), 100..200);
-        assert_eq!(ask(Some(4000), None, Some(same)).unwrap(), 4000..5000);
-        assert_eq!(ask(Some(9000), None, Some(same)).unwrap(), 5000..5000);
-    }
-
-    #[test]
-    fn a_changed_table_is_read_from_its_beginning() {
-        let other = r#"{"counter":2,"stateVersion":0,"timestamp":7}"#;
-        assert_eq!(ask(Some(100), Some(100), Some(other)).unwrap(), 0..100);
-    }
-
-    #[test]
-    fn absurd_pages_are_refused() {
-        assert!(ask(Some(-1), None, None).is_err());
-        assert!(ask(Some(0), Some(0), None).is_err());
-        assert!(ask(Some(0), None, Some("{")).is_err());
-    }
+    Ok(TablePage {
+        version,
+        rows,
+        total: table.len(),
+        response: pager.finish().with_ext(TABLE_VERSION_FIELD, text),
+    })
 }

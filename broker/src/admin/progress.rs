@@ -10,19 +10,24 @@ use rmq_auth::Actions;
 use rmq_protocol::{
     body::{
         ConsumeStats, ConsumeStatsList, ConsumeTimeSpan, CorrectionOffsets, MessageQueue,
-        OffsetWrapper, QueueTimeSpan,
+        OffsetWrapper, QueueTimeSpan, SubscriptionGroupConfig, TopicConfig,
     },
     header::{GetBrokerConsumeStats, GetConsumeStats, QueryConsumeTimeSpan, QueryCorrectionOffset},
 };
 use rmq_types::{Timestamp, system::LMQ_PREFIX};
 
-use super::{delivery::is_popping, is_left_behind, topics_of};
+use super::{
+    delivery::is_popping,
+    is_left_behind,
+    page::{Pager, rows_for},
+    topics_of,
+};
 use crate::{
     features::Features,
     lite,
     metrics::Stat,
     pop::GroupFigures,
-    replication::FOR_REPLICA_FIELD,
+    replication::{CHANGES_FIELD, FOR_REPLICA_FIELD},
     shared::{Answer, Call, Failure, Queues, Shared, access::READ, namespace, success},
 };
 
@@ -64,11 +69,16 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         topics.iter().map(String::as_str),
     )?;
     let mut stats = ConsumeStats::default();
-    for topic in &topics {
+    let mut pager = Pager::of(call)?;
+    let after = pager.begin_part().unwrap_or_default();
+    for topic in topics.iter().filter(|it| **it > after) {
         let Ok(config) = features.shared.tables.topic(topic) else {
             continue;
         };
         add_queues(features, &mut stats, (topic, group), config.read_queue_nums);
+        if pager.is_full_after(topic, config.read_queue_nums.max(0) as usize) {
+            break;
+        }
     }
     if let own @ Some(_) = namespace::of(&features.shared.settings, call) {
         let shown = |(queue, entry): (MessageQueue, _)| {
@@ -77,7 +87,7 @@ pub(crate) fn of_group(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         };
         stats.offset_table = stats.offset_table.into_iter().map(shown).collect();
     }
-    Ok(success().with_body(stats.to_json()))
+    Ok(pager.finish().with_body(stats.to_json()))
 }
 
 /// A right on a group covers its progress in the topics that it consumes, and reveals no other topic's offsets.
@@ -96,25 +106,70 @@ fn authorize_topics<'t>(
     })
 }
 
-pub(super) fn add_queues(
+fn add_queues(
     features: &Features,
     stats: &mut ConsumeStats,
     (topic, group): (&str, &str),
     queues: i32,
 ) {
     let shared = &features.shared;
-    let key = format!("{topic}@{group}");
-    stats.consume_tps += (shared.stats).minute_rate(shared.now(), Stat::GroupGetNums, &key);
-    if let Some(lag) = summed_lag(features, topic, group) {
-        let entry = lite_row(shared, topic, lag);
-        (stats.offset_table).insert(shared.identity.queue(topic, 0), entry);
-        return;
+    stats.consume_tps += rate(shared, topic, group);
+    let stored_at = |id, offset| shared.stored_by(topic, id, offset);
+    for (id, entry) in (0..).zip(queue_rows(features, (topic, group), queues, stored_at)) {
+        stats
+            .offset_table
+            .insert(shared.identity.queue(topic, id), entry);
     }
+}
+
+/// As [`add_queues`], with one row that sums up the queues. It has no time, which would take a read of the log.
+fn add_sum(
+    features: &Features,
+    stats: &mut ConsumeStats,
+    (topic, group): (&str, &str),
+    queues: i32,
+) {
+    let shared = &features.shared;
+    stats.consume_tps += rate(shared, topic, group);
+    let rows = queue_rows(features, (topic, group), queues, |_, _| None);
+    if let Some(row) = rows.into_iter().reduce(plus) {
+        stats
+            .offset_table
+            .insert(shared.identity.queue(topic, 0), row);
+    }
+}
+
+fn plus(sum: OffsetWrapper, row: OffsetWrapper) -> OffsetWrapper {
+    OffsetWrapper {
+        broker_offset: sum.broker_offset + row.broker_offset,
+        consumer_offset: sum.consumer_offset + row.consumer_offset,
+        pull_offset: sum.pull_offset + row.pull_offset,
+        last_timestamp: 0,
+    }
+}
+
+/// Messages delivered per second.
+pub(super) fn rate(shared: &Shared, topic: &str, group: &str) -> f64 {
+    let key = format!("{topic}@{group}");
+    (shared.stats).minute_rate(shared.now(), Stat::GroupGetNums, &key)
+}
+
+/// A group's offsets in the queues of a topic, from queue 0 on.
+pub(super) fn queue_rows(
+    features: &Features,
+    (topic, group): (&str, &str),
+    queues: i32,
+    stored_at: impl Fn(u32, i64) -> Option<Timestamp>,
+) -> Vec<OffsetWrapper> {
+    let shared = &features.shared;
+    if let Some(lag) = summed_lag(features, topic, group) {
+        return vec![lite_row(shared, topic, lag)];
+    }
+    let mut rows = Vec::new();
     let offsets = shared.tables.offsets();
     let committed = offsets.of_group(topic, group);
     let popped = features.pops.of_group(topic, group);
     for queue_id in 0..queues {
-        let queue = shared.identity.queue(topic, queue_id);
         let id = queue_id as u32;
         let consumer_offset = committed.get(&queue_id).copied().unwrap_or(0).max(0);
         let consumer_offset = shared.shown_from(topic, consumer_offset);
@@ -127,15 +182,16 @@ pub(super) fn add_queues(
             // A client may commit any number, and tools would show a negative lag.
             None => (consumer_offset.min(end), pulled.min(end)),
         };
-        let last = shared.stored_by(topic, id, consumer_offset - 1);
+        let last = stored_at(id, consumer_offset - 1);
         let entry = OffsetWrapper {
             broker_offset: end,
             consumer_offset,
             last_timestamp: last.map_or(0, Timestamp::millis),
             pull_offset: pulled.max(consumer_offset),
         };
-        stats.offset_table.insert(queue, entry);
+        rows.push(entry);
     }
+    rows
 }
 
 /// A group's lag in all the light queues that count under `topic`, if it reads any.
@@ -167,30 +223,62 @@ fn shown(of: &GroupFigures, committed: i64, end: i64) -> (i64, i64) {
     ((given - of.in_flight).max(0), given.max(0))
 }
 
-/// Code 317.
+/// A part of a listing: the groups, each with the topics that it consumes. A group may continue on the next page.
+pub(super) fn each_group(
+    shared: &Shared,
+    pager: &mut Pager,
+    mut add: impl FnMut(&SubscriptionGroupConfig, &[Arc<TopicConfig>]),
+) {
+    let Some(after) = pager.begin_part() else {
+        return;
+    };
+    let groups = shared.tables.groups();
+    let (last_topic, last_group) = after.split_once('@').unwrap_or_default();
+    let unfinished = groups.get(last_group).filter(|_| !last_topic.is_empty());
+    for group in unfinished.into_iter().chain(groups.after(last_group)) {
+        let name = group.group_name.as_str();
+        let mut topics = Vec::new();
+        for topic in topics_of(&shared.tables, name) {
+            if (name != last_group || topic.as_str() > last_topic)
+                && !is_left_behind(&shared.sessions, name, &topic)
+                && let Ok(config) = shared.tables.topic(&topic)
+            {
+                let rows = rows_for(config.read_queue_nums);
+                topics.push(config);
+                if pager.is_full_after(&format!("{topic}@{name}"), rows) {
+                    return add(&group, &topics);
+                }
+            }
+        }
+        add(&group, &topics);
+        if pager.is_full_after(&format!("@{name}"), 1) {
+            return;
+        }
+    }
+}
+
+/// Code 317. Our tools only add up a topic's queues, so a page has their sum.
 pub(crate) fn of_all_groups(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let header: GetBrokerConsumeStats = call.decode()?;
     let mut body = ConsumeStatsList {
         broker_addr: features.shared.identity.advertised(),
         ..ConsumeStatsList::default()
     };
-    for group in features.shared.tables.groups().snapshot().1 {
+    let mut pager = Pager::of(call)?;
+    let add = if pager.is_paged() {
+        add_sum
+    } else {
+        add_queues
+    };
+    each_group(&features.shared, &mut pager, |group, topics| {
         let group = group.group_name.as_str();
         let mut list = Vec::new();
-        for topic in topics_of(&features.shared.tables, group) {
-            let Ok(config) = features.shared.tables.topic(&topic) else {
-                continue;
-            };
-            if (header.is_order && !config.order)
-                || is_left_behind(&features.shared.sessions, group, &topic)
-            {
-                continue;
-            }
+        for config in topics.iter().filter(|it| it.order || !header.is_order) {
             let mut stats = ConsumeStats::default();
-            add_queues(
+            add(
                 features,
                 &mut stats,
-                (&topic, group),
+                (&config.topic_name, group),
                 config.write_queue_nums,
             );
             for entry in stats.offset_table.values() {
@@ -201,8 +289,13 @@ pub(crate) fn of_all_groups(features: &Arc<Features>, call: &Call<'_>) -> Answer
         }
         body.consume_stats_list
             .push(BTreeMap::from([(group.to_owned(), list)]));
+    });
+    if pager.is_paged() {
+        // With a map for each, many idle groups would be more containers than our parser takes in so short a text.
+        let groups = body.consume_stats_list.into_iter().flatten();
+        body.consume_stats_list = vec![groups.collect()];
     }
-    Ok(success().with_body(body.to_json()))
+    Ok(pager.finish().with_body(body.to_json()))
 }
 
 /// Code 303.
@@ -221,7 +314,7 @@ pub(crate) fn time_span(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     Ok(success().with_body(body.to_json()))
 }
 
-pub(super) fn span(
+fn span(
     features: &Features,
     queues: &Queues<'_>,
     (topic, group, queue_id): (&str, &str, i32),
@@ -245,32 +338,46 @@ pub(super) fn span(
     } else {
         None
     };
+    QueueTimeSpan {
+        consume_time_stamp: consumed.unwrap_or(oldest),
+        delay_time: delay(features, queues, (topic, group, id)),
+        max_time_stamp: time(max - 1).unwrap_or(-1),
+        message_queue: shared.identity.queue(topic, queue_id),
+        min_time_stamp: oldest,
+    }
+}
+
+/// The age in milliseconds of the oldest message that a group has yet to finish in a queue.
+pub(super) fn delay(
+    features: &Features,
+    queues: &Queues<'_>,
+    (topic, group, id): (&str, &str, u32),
+) -> i64 {
+    let shared = &features.shared;
+    let committed = shared.tables.offsets().committed(topic, group, id as i32);
+    let committed = committed.unwrap_or(0).max(0);
     // A pop group's committed offset may lie before or after its oldest unfinished message.
     let popped = features.pops.inspect(topic, group, id, |queue| {
         is_popping(queue, committed).then(|| queue.oldest_unfinished().get() as i64)
     });
     let unfinished = popped.flatten().unwrap_or(committed);
-    let next = if unfinished < max {
-        time(shared.shown_from(topic, unfinished.max(min)))
+    let next = if unfinished < queues.max(topic, id) {
+        let offset = shared.shown_from(topic, unfinished.max(queues.min(topic, id)));
+        queues
+            .store_time_of(topic, id, offset)
+            .map(Timestamp::millis)
     } else {
         None
     };
     let age = |next: i64| shared.now().millis().saturating_sub(next).max(0);
     let is_sum =
         topic == LMQ_PREFIX || lite::parent_of(&shared.tables, group).as_deref() == Some(topic);
-    let delay_time = if is_sum {
+    if is_sum {
         // As in `lite_row`, the first queue stands for the light queues.
         let lag = (id == 0).then(|| features.lite.lag(topic, group));
         lag.flatten().map_or(0, |lag| lag.millis)
     } else {
         next.map_or(0, age)
-    };
-    QueueTimeSpan {
-        consume_time_stamp: consumed.unwrap_or(oldest),
-        delay_time,
-        max_time_stamp: time(max - 1).unwrap_or(-1),
-        message_queue: shared.identity.queue(topic, queue_id),
-        min_time_stamp: oldest,
     }
 }
 
@@ -327,14 +434,21 @@ pub(crate) fn all_offsets(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     }
     let member = shared.role.member();
     let incomplete = member.is_some_and(|it| it.metadata.is_incomplete());
-    let mut table = shared.tables.offsets().snapshot();
-    table.pull_offset_table.clear();
+    // Read before the rows, which therefore hold these changes.
+    let changes = member.and_then(|it| shared.store.max_queue_offset(it.metadata.topic(), 0));
+    let mut pager = Pager::of(call)?;
+    let after = pager.begin_part().unwrap_or_default();
+    let is_full = |topic: &str, groups| pager.is_full_after(topic, groups);
+    let mut table = shared.tables.offsets().page(&after, is_full);
     if !for_replica {
         for (key, resets) in std::mem::take(&mut table.reset_offset_table) {
             table.offset_table.entry(key).or_default().extend(resets);
         }
     }
-    let mut answer = success().with_body(table.to_json());
+    let mut answer = pager.finish().with_body(table.to_json());
+    if let Some(changes) = changes.filter(|_| for_replica) {
+        answer = answer.with_ext(CHANGES_FIELD, changes.to_string());
+    }
     if incomplete {
         answer = answer.with_ext(crate::metadata::INCOMPLETE_FIELD, "true");
     }

@@ -13,9 +13,10 @@ use rmq_protocol::{
 use rmq_store::Boundary;
 use rmq_types::{AgreedTime, Timestamp, system};
 
+use super::page::{Pager, rows_for};
 use crate::{
     features::Features,
-    metrics::{Page, gauge},
+    metrics::{Merge, Page, gauge},
     retention::change,
     shared::{Answer, Call, Failure, Queues, Shared, Tables, retention, success},
 };
@@ -29,10 +30,18 @@ pub(crate) fn report(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     let (shared, settings) = (&features.shared, features.shared.settings.get());
     let named = header.topic.as_deref().unwrap_or_default();
     shared.tables.check_not_light(named, "retention")?;
-    let topics = match header.topic.as_deref() {
-        Some(topic) => vec![shared.tables.topic(topic)?],
-        None => users_topics(&shared.tables),
-    };
+    let mut pager = Pager::of(call)?;
+    let mut topics = Vec::new();
+    match header.topic.as_deref() {
+        Some(topic) => topics.push(shared.tables.topic(topic)?),
+        None => pager.each(shared.tables.topics(), |config| {
+            if system::is_system_topic(&config.topic_name) {
+                return 0;
+            }
+            topics.push(Arc::clone(config));
+            rows_for(config.read_queue_nums)
+        }),
+    }
     let mut topics = listed(features, &topics);
     for topic in &mut topics {
         topic.oldest_message_at = oldest(shared, topic);
@@ -43,7 +52,7 @@ pub(crate) fn report(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         problem: features.archive.status().problem,
         topics,
     };
-    Ok(success().with_body(report.to_json()))
+    Ok(pager.finish().with_body(report.to_json()))
 }
 
 fn users_topics(tables: &Tables) -> Vec<Arc<TopicConfig>> {
@@ -180,7 +189,8 @@ pub(super) fn metrics(page: &mut Page, features: &Features) {
         gauge(
             "rocketmq_topic_retention_seconds",
             "How long a topic keeps its messages. Masters report at most 100 topics that have a retention, the largest in the archive first.",
-        ),
+        )
+        .merged_by(Merge::Max),
         "topic",
         (topics.iter()).map(|it| (&it.topic, seconds(it.retention_millis))),
     );
@@ -188,7 +198,8 @@ pub(super) fn metrics(page: &mut Page, features: &Features) {
         gauge(
             "rocketmq_topic_oldest_message_timestamp_seconds",
             "When the oldest retained message of those topics was stored.",
-        ),
+        )
+        .merged_by(Merge::Min),
         "topic",
         (topics.iter()).filter_map(|it| Some((&it.topic, seconds(oldest(shared, it)?)))),
     );

@@ -14,7 +14,7 @@ use rmq_types::{Timestamp, light};
 
 use super::{
     is_system_topic,
-    page::{Asked, page},
+    page::{self, Asked},
 };
 use crate::{
     metadata::system_topics,
@@ -38,25 +38,25 @@ pub(crate) fn one(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 /// Code 21.
 pub(crate) fn all(tables: &Tables, call: &Call<'_>) -> Answer {
     let header: GetAllTopics<'_> = call.decode()?;
-    let (data_version, topics) = tables.topics().snapshot();
     let asked = Asked {
         seq: call.header.ext.get("topicSeq").map(|_| header.topic_seq),
         max: header.max_topic_num,
         version: header.data_version.as_deref(),
     };
-    let range = page(asked, data_version, topics.len())?;
-    let shown = topics.get(range).unwrap_or_default();
-    let table: BTreeMap<_, _> = shown
+    let page = page::of_table(tables.topics(), call, asked)?;
+    let table: BTreeMap<_, _> = page
+        .rows
         .iter()
         .map(|topic| (topic.topic_name.clone(), TopicConfig::clone(topic)))
         .collect();
     let body = TopicConfigWrapper {
-        data_version,
+        data_version: page.version,
         topic_config_table: table,
         ..TopicConfigWrapper::default()
     };
-    Ok(success()
-        .with_ext("totalTopicNum", topics.len().to_string())
+    Ok(page
+        .response
+        .with_ext("totalTopicNum", page.total.to_string())
         .with_body(body.to_json()))
 }
 

@@ -70,7 +70,7 @@ impl Broker {
         if let Ok(Err(error)) = flushed {
             tracing::error!(%error, "the final flush before shutdown failed");
         }
-        upkeep::answer_everybody(&self.features.shared);
+        upkeep::answer_everybody(&self.features).await;
     }
 
     async fn close_ports(&mut self) {

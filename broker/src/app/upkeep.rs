@@ -19,6 +19,8 @@ use crate::{
 const SLOW: Duration = Duration::from_secs(SAMPLE_SECONDS);
 /// Between attempts to write the tables after one failed.
 const RETRY: Duration = Duration::from_secs(1);
+/// Between two slices of the pulls that a stopping broker releases.
+const RELEASE_PAUSE: Duration = Duration::from_millis(10);
 /// Enough for the allocator to give it a page of its own.
 const OWN_PAGE_BYTES: usize = 1 << 20;
 
@@ -35,6 +37,7 @@ pub(crate) async fn run(features: Arc<Features>) {
         tempo.fade();
         let now = shared.steady();
         let next_pull = features.pulls.expire(now);
+        let has_outdated_pulls = features.pulls.release_outdated();
         answer_overdue(shared);
         features.integrity.check(&shared.store);
         *features.pulse.lock() = Instant::now();
@@ -67,6 +70,7 @@ pub(crate) async fn run(features: Arc<Features>) {
             features.shared.stats.sample(shared.now());
         }
         if next_pull.is_some_and(|at| at <= now.plus_millis(REST.as_millis() as i64))
+            || has_outdated_pulls
             || shared.writes.parked.len() + shared.process.workers.queued() > 0
             || shared.tables.offsets().has_new_start()
             || shared.store.has_damage()
@@ -110,13 +114,17 @@ fn expire(shared: &Arc<Shared>) {
 }
 
 /// Answers every waiting request, for the shutdown.
-pub(crate) fn answer_everybody(shared: &Arc<Shared>) {
+pub(crate) async fn answer_everybody(features: &Features) {
+    let shared = &features.shared;
     shared.each_subsystem(|it| it.wake());
     commit::answer_parked(
         shared,
         shared.writes.parked.take_durable(shared.kept_offset()),
     );
     commit::answer_late(shared, shared.writes.parked.drain());
+    while features.pulls.release_outdated() {
+        tokio::time::sleep(RELEASE_PAUSE).await;
+    }
 }
 
 /// Writes the last state and closes the store.
@@ -129,8 +137,11 @@ pub(crate) fn close(features: &Features) -> std::io::Result<()> {
     // shutdown, which says so.
     let _ = features.shared.store.flush();
     features.checkpoint();
+    if let Err(error) = features.shared.tables.compact() {
+        tracing::warn!(%error, "a Java broker would lack the newest topics and groups in this folder");
+    }
     if let Err(error) = features.shared.tables.offsets().export_for_java() {
-        tracing::warn!(%error, "a Java broker with enableLmq would start from older offsets in this folder");
+        tracing::warn!(%error, "a Java broker would start from older offsets in this folder");
     }
     features.shared.store.shutdown()
 }

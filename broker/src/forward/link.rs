@@ -24,7 +24,7 @@ use rmq_protocol::{
 };
 use tokio::task::JoinSet;
 
-use super::Forwarding;
+use super::{Forwarding, REQUESTS_MAX};
 use crate::{
     replication::UNACKED_MAX,
     shared::{Answer, Call, Failure, KeptCall, Shared, success},
@@ -79,8 +79,9 @@ impl Link {
         let own = Client::new(ClientOptions {
             connect_timeout: OPEN_STEP_MAX,
             unacked_max: UNACKED_MAX,
-            // What is written here has been counted against `forwardBytesMax`.
+            // What is written here has been counted when it entered the relay.
             outbound_bytes_max: usize::MAX / 4,
+            pending_max: REQUESTS_MAX,
             on_request: Some(Arc::new(callbacks)),
             security: forwarding.tls.client_security().without_credentials(),
             ..ClientOptions::default()

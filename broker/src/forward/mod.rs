@@ -46,7 +46,10 @@ use rmq_protocol::{
     remoting::response_code,
 };
 use rmq_requests::Class;
-use tokio::{runtime::Handle, sync::mpsc};
+use tokio::{
+    runtime::Handle,
+    sync::{Semaphore, mpsc},
+};
 
 use crate::{
     config::Settings,
@@ -62,8 +65,10 @@ pub(crate) use search::search_until_role;
 
 /// What a request is taken to occupy beside its body and its fields.
 const REQUEST_OVERHEAD_BYTES: usize = 1024;
-/// More requests than this do not fit into the largest `forwardBytesMax`.
-const INBOX_MAX: usize = i32::MAX as usize / REQUEST_OVERHEAD_BYTES + 1;
+/// Inboxes and links need no bound of their own, because their requests count against limits in bytes.
+const REQUESTS_MAX: usize = i32::MAX as usize;
+/// Links that are being opened for nothing but pulls. A producer's link waits behind no more than these.
+const PULL_OPENINGS_MAX: usize = 4;
 /// How long relays may take to respond to everything when the broker ends.
 const CLOSE_WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -76,6 +81,7 @@ pub(crate) trait LocalServer: Send + Sync {
 /// The relays of a broker, and what they share.
 #[derive(Debug)]
 pub(crate) struct Forwarding {
+    /// For the relay of a request that is diverted away from an I/O thread.
     runtime: Handle,
     /// Set once the store is open. Until then every client request is forwarded.
     shared: OnceLock<Weak<Shared>>,
@@ -87,7 +93,10 @@ pub(crate) struct Forwarding {
     relays: Mutex<HashMap<ConnectionId, mpsc::Sender<Pending>>>,
     /// The length of `relays`, which a master reads without the lock.
     relay_count: AtomicUsize,
-    pending_bytes: Arc<AtomicUsize>,
+    /// Long polls are counted apart from the other requests, so that they never use up what sends need.
+    poll_bytes: Arc<AtomicUsize>,
+    other_bytes: Arc<AtomicUsize>,
+    pull_openings: Semaphore,
     /// The ports are about to be closed.
     closing: AtomicBool,
     patience: Mutex<Patience>,
@@ -143,7 +152,7 @@ enum Destination {
 }
 
 impl Forwarding {
-    /// Relays will run on the current runtime.
+    /// Must be called inside a runtime.
     pub(crate) fn new(settings: &Settings, tls: rmq_net::tls::Tls) -> Self {
         Self {
             runtime: Handle::current(),
@@ -154,7 +163,9 @@ impl Forwarding {
             gate: Arc::default(),
             relays: Mutex::default(),
             relay_count: AtomicUsize::new(0),
-            pending_bytes: Arc::default(),
+            poll_bytes: Arc::default(),
+            other_bytes: Arc::default(),
+            pull_openings: Semaphore::new(PULL_OPENINGS_MAX),
             closing: AtomicBool::new(false),
             patience: Mutex::default(),
             pauses: Pauses::watch(),
@@ -187,7 +198,7 @@ impl Forwarding {
 
     /// Bytes of the requests that are held or on their way.
     pub(crate) fn pending_bytes(&self) -> usize {
-        self.pending_bytes.load(Ordering::Relaxed)
+        self.poll_bytes.load(Ordering::Relaxed) + self.other_bytes.load(Ordering::Relaxed)
     }
 
     /// Ends the relay of a closed connection.
@@ -287,31 +298,40 @@ fn enqueue(
     let fields: usize = fields.map(|(name, value)| name.len() + value.len()).sum();
     let remark = call.header.remark.as_deref().map_or(0, str::len);
     let bytes = REQUEST_OVERHEAD_BYTES + fields + remark + call.body.len();
-    let max = forwarding.settings().forward_bytes_max.get() as usize;
-    if forwarding.pending_bytes() + bytes > max {
+    let settings = forwarding.settings();
+    let (total, key, max) = if class.is_poll() {
+        let max = settings.session_bytes_max.get();
+        (&forwarding.poll_bytes, "sessionStateBytesMax", max)
+    } else {
+        let max = settings.forward_bytes_max.get();
+        (&forwarding.other_bytes, "forwardBytesMax", max)
+    };
+    if total.load(Ordering::Relaxed) + bytes > max as usize {
         if class == Class::Session {
             return Ok(false);
         }
         count(&forwarding.counters.rejected);
         let remark = format!(
-            "more than {max} bytes of requests would be waiting for the master (forwardBytesMax); try again"
+            "more than {max} bytes of requests would be waiting for the master ({key}); try again"
         );
         return Err(Failure::new(response_code::SYSTEM_BUSY, remark));
     }
-    forwarding.pending_bytes.fetch_add(bytes, Ordering::Relaxed);
+    total.fetch_add(bytes, Ordering::Relaxed);
     let since = forwarding.pauses.arrival(call.since);
     let pending = Pending {
         call: Call { since, ..*call }.kept(),
         class,
         fast,
         bytes,
-        total: Arc::clone(&forwarding.pending_bytes),
+        total: Arc::clone(total),
     };
     let mut relays = forwarding.relays.lock();
     let inbox = relays.entry(call.conn.id()).or_insert_with(|| {
-        let (sender, inbox) = mpsc::channel(INBOX_MAX);
+        let (sender, inbox) = mpsc::channel(REQUESTS_MAX);
         let relay = relay::run(Arc::clone(forwarding), Arc::clone(call.conn), inbox);
-        forwarding.runtime.spawn(relay);
+        // On the connection's own I/O thread, a request wakes no other thread and delays no heartbeat.
+        let runtime = Handle::try_current().unwrap_or_else(|_| forwarding.runtime.clone());
+        runtime.spawn(relay);
         sender
     });
     // The relay is gone only if its runtime is shutting down.

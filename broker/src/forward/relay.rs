@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use rmq_net::{CallError, Connection};
 use rmq_protocol::{
     header::NOT_EXECUTED_FIELD,
@@ -38,6 +39,9 @@ const IDLE_MAX: Duration = Duration::from_secs(40);
 const RESPONSE_MAX: Duration = Duration::from_secs(15);
 const POLL_RESPONSE_MAX: Duration = Duration::from_secs(315);
 
+/// Requests that a relay takes from its inbox for one delivery.
+const BATCH_MAX: usize = 64;
+
 struct Relay {
     forwarding: Arc<Forwarding>,
     client: Arc<Connection>,
@@ -45,7 +49,7 @@ struct Relay {
     held: BTreeMap<u64, Pending>,
     sent: BTreeMap<u64, Pending>,
     received: u64,
-    calls: JoinSet<(u64, Result<Command, CallError>)>,
+    calls: FuturesUnordered<BoxFuture<'static, (u64, Result<Command, CallError>)>>,
     link: Option<Link>,
     /// The one attempt to open a link, with the address that it tries.
     opening: JoinSet<(String, Result<Link, OpenError>)>,
@@ -71,7 +75,7 @@ pub(super) async fn run(
         held: BTreeMap::new(),
         sent: BTreeMap::new(),
         received: 0,
-        calls: JoinSet::new(),
+        calls: FuturesUnordered::new(),
         link: None,
         opening: JoinSet::new(),
         retiring: None,
@@ -90,7 +94,7 @@ pub(super) async fn run(
         };
         tokio::select! {
             biased;
-            Some(Ok((number, outcome))) = relay.calls.join_next() => relay.finish(number, outcome),
+            Some((number, outcome)) = relay.calls.next() => relay.finish(number, outcome),
             Some(Ok((address, outcome))) = relay.opening.join_next() => relay.opened(address, outcome),
             pending = inbox.recv(), if connected => match pending {
                 Some(pending) => relay.receive(pending),
@@ -98,6 +102,7 @@ pub(super) async fn run(
             },
             () = sleep(pause) => {}
         }
+        relay.take_ready(&mut inbox);
         relay.deliver().await;
         if relay.is_done() && relay.forwarding.retire(relay.client.id(), &inbox) {
             return;
@@ -106,6 +111,16 @@ pub(super) async fn run(
 }
 
 impl Relay {
+    /// Takes the responses and requests that came together, so that they share one delivery.
+    fn take_ready(&mut self, inbox: &mut mpsc::Receiver<Pending>) {
+        while let Some(Some((number, outcome))) = self.calls.next().now_or_never() {
+            self.finish(number, outcome);
+        }
+        for pending in std::iter::from_fn(|| inbox.try_recv().ok()).take(BATCH_MAX) {
+            self.receive(pending);
+        }
+    }
+
     fn receive(&mut self, pending: Pending) {
         if pending.class == Class::Session {
             // This broker has responded. A link that is opened later learns the outcome when it opens.
@@ -214,7 +229,7 @@ impl Relay {
             return false;
         }
         (self.link, self.retiring) = (None, None);
-        self.calls = JoinSet::new();
+        self.calls.clear();
         for (number, pending) in std::mem::take(&mut self.sent) {
             self.interrupted(number, pending);
         }
@@ -235,9 +250,17 @@ impl Relay {
         if was_silent {
             // Requests can then be refused while their clients still have time for another group.
             self.opening.spawn(attempt);
-        } else {
-            let (address, outcome) = attempt.await;
-            self.opened(address, outcome);
+            return;
+        }
+        let can_wait = self.held.values().all(|it| it.class == Class::Pull);
+        let turn = can_wait.then(|| self.forwarding.pull_openings.try_acquire());
+        let opened = match turn.transpose() {
+            Ok(_turn) => Some(attempt.await),
+            Err(_) => None,
+        };
+        match opened {
+            Some((address, outcome)) => self.opened(address, outcome),
+            None => self.back_off(),
         }
     }
 
@@ -274,7 +297,7 @@ impl Relay {
                 self.held.insert(number, pending);
                 return;
             };
-            self.calls.spawn(async move { (number, call.await) });
+            self.calls.push(call.map(move |it| (number, it)).boxed());
             self.sent.insert(number, pending);
         }
     }

@@ -12,21 +12,17 @@ use std::{
     time::Duration,
 };
 
-use rmq_net::Client;
-use rmq_protocol::{
-    body::LogDamage,
-    remoting::{Command, response_code},
-};
+use rmq_protocol::body::LogDamage;
 use rmq_store::{DamagedRange, MessageStore};
 use rmq_types::{Backoff, CommitLogOffset};
 use tokio::{task::spawn_blocking, time::Instant};
 
 use super::{
     peers,
-    repair::{self, ASK_MAX, Attempt},
+    repair::{self, Attempt},
 };
 use crate::{
-    replication::{LOG_MIN_FIELD, QUEUE_ENDS},
+    replication::fetch_queue_ends,
     shared::{Replication, Shared, change_log::old_queues::Ends},
 };
 
@@ -181,7 +177,7 @@ async fn fetch_file(
         if outcome == Attempt::NoCopy {
             refusals.by.insert(peer, Instant::now());
         } else if at >= end
-            && let Some(ends) = queue_ends(&shared.peers.client, &peer, end).await
+            && let Ok(ends) = fetch_queue_ends(&shared.peers.client, &peer, end).await
         {
             on_disk(&shared.store, move |store| adopt(store, base..end, &ends)).await?;
             tracing::warn!(start = %base, %end, peer, "restored an unexpired log file");
@@ -189,13 +185,6 @@ async fn fetch_file(
         }
     }
     Ok(false)
-}
-
-/// Where the queues ended in the log of `peer` at offset `at`.
-async fn queue_ends(peers: &Client, peer: &str, at: CommitLogOffset) -> Option<Ends> {
-    let request = Command::request(QUEUE_ENDS).with_ext(LOG_MIN_FIELD, at.to_string());
-    let answer = peers.call(peer, request, ASK_MAX).await.ok()?;
-    (answer.code == response_code::SUCCESS).then(|| serde_json::from_slice(&answer.body).ok())?
 }
 
 fn adopt(store: &MessageStore, file: Range<CommitLogOffset>, ends: &Ends) -> io::Result<()> {

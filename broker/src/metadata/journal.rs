@@ -133,6 +133,10 @@ impl Journal {
         self.bytes == 0
     }
 
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Drops all lines; call once the table itself is written.
     pub(super) fn clear(&mut self) -> Result<(), PersistError> {
         self.file.set_len(0).map_err(|source| PersistError {

@@ -1,25 +1,29 @@
 //! Progress of groups: what they committed, where they pulled, resets that no pull has taken yet.
 //!
-//! Java's `consumerOffset.json`, written every few seconds when anything moved. **Invariant:** a
-//! pending reset wins over every commit until a pull has taken it.
+//! **Invariant:** a pending reset wins over every commit until a pull has taken it.
 //!
 //! The offsets in light queues are in [`LightOffsets`]. Methods that name a topic lead there; lists leave them out.
 
+mod by_group;
+mod file;
 mod java;
 mod new_queues;
+#[cfg(test)]
+mod tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use parking_lot::{Mutex, MutexGuard};
 use rmq_protocol::body::{ConsumerOffsets, DataVersion};
-use rmq_types::{Timestamp, light, system};
-use rustc_hash::FxHashMap;
+use rmq_types::{light, system};
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Changes, Extents, LightOffsets, light::Position};
-use crate::files::{self, LoadError, PersistError};
+use crate::files::{LoadError, PersistError};
+use file::OffsetFile;
 use java::split_key;
 
 pub(crate) use java::committed_in;
@@ -47,6 +51,8 @@ impl Progress {
 }
 
 type Queues = BTreeMap<i32, Progress>;
+/// Groups by topic.
+type Subscriptions = FxHashMap<Box<str>, FxHashSet<Box<str>>>;
 
 /// How far a group has come in a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,12 +70,16 @@ pub(crate) type QueuesProgress = Vec<(i32, QueueProgress)>;
 struct State {
     /// Topic, then group, then queue.
     topics: FxHashMap<Box<str>, FxHashMap<Box<str>, Queues>>,
+    by_group: by_group::ByGroup,
     version: DataVersion,
     commits: u64,
-    changed: bool,
+    /// Those whose progress the disk lacks.
+    unsaved: Subscriptions,
+    /// The disk may differ in any row.
+    is_replaced: bool,
     /// A group has got its first offset in a queue since the last write began.
     has_new_start: bool,
-    /// The time in the file on the disk; 0 without a file.
+    /// The time of the last write; 0 without a file.
     written_at: i64,
     /// Groups whose progress replicas have not heard of, as `topic@group`; none without replicas.
     news: Option<BTreeSet<String>>,
@@ -90,7 +100,7 @@ pub(crate) enum Pending {
 #[derive(Debug)]
 pub(crate) struct OffsetTable {
     /// Locked while the file is written; before `state`.
-    path: Mutex<PathBuf>,
+    file: Mutex<OffsetFile>,
     state: Mutex<State>,
     light: LightOffsets,
 }
@@ -106,14 +116,14 @@ impl OffsetTable {
 
     /// Reads the table from `folder`.
     pub(crate) fn open(folder: &Path, store: Box<dyn Extents>) -> Result<Self, LoadError> {
-        let path = folder.join(Self::FILE);
-        let mut file = files::read_json(&path, ConsumerOffsets::from_json)?.unwrap_or_default();
+        let (on_disk, saved) = OffsetFile::open(folder)?;
+        let mut file = saved.whole;
         let state = State {
-            written_at: file.data_version.timestamp,
+            written_at: saved.written_at,
             ..State::default()
         };
         let table = Self {
-            path: Mutex::new(path),
+            file: Mutex::new(on_disk),
             state: Mutex::new(state),
             light: LightOffsets::open(folder, store)?,
         };
@@ -121,14 +131,16 @@ impl OffsetTable {
         let is_imported =
             newer.is_some() || file.offset_table.keys().any(|key| light::is_light(key));
         let pulled = std::mem::take(&mut file.pull_offset_table);
+        let changes = newer.is_none().then_some(saved.changes);
         table.take_over(newer.unwrap_or(file));
+        for change in changes.unwrap_or_default() {
+            table.follow(change);
+        }
         fill(&mut table.lock(), pulled, |it| &mut it.pulled);
-        table.lock().changed = is_imported;
+        table.lock().is_replaced = is_imported;
         if is_imported {
             // A second import would undo the commits that were made since.
-            let saved = table
-                .flush(Timestamp::default())
-                .and_then(|()| table.export_for_java());
+            let saved = table.export_for_java();
             saved.map_err(|PersistError { path, source }| LoadError::Io { path, source })?;
         }
         Ok(table)
@@ -303,14 +315,10 @@ impl OffsetTable {
     #[must_use]
     pub(crate) fn topics_of(&self, group: &str) -> Vec<String> {
         let state = self.lock();
-        let mut topics: Vec<String> = state
-            .topics
-            .iter()
-            .filter(|(_, groups)| groups.get(group).is_some_and(has_offset))
-            .map(|(topic, _)| topic.to_string())
-            .collect();
-        topics.sort();
-        topics
+        let queues = |topic: &str| state.topics.get(topic)?.get(group);
+        let topics = state.by_group.topics_of(group);
+        let topics = topics.filter(|topic| queues(topic).is_some_and(has_offset));
+        topics.map(str::to_owned).collect()
     }
 
     /// Topics in which any group has progress, sorted.
@@ -360,6 +368,7 @@ impl OffsetTable {
         let mut state = self.lock();
         if let Some(groups) = state.topics.remove(topic) {
             for group in groups.keys() {
+                state.by_group.remove(topic, group);
                 state.note(topic, group);
             }
             state.step();
@@ -377,6 +386,7 @@ impl OffsetTable {
             }
         }
         for topic in &removed {
+            state.by_group.remove(topic, group);
             state.note(topic, group);
         }
         if !removed.is_empty() {
@@ -385,27 +395,33 @@ impl OffsetTable {
         }
     }
 
-    /// The table as code 43 and the file have it.
-    #[must_use]
+    /// The table as the file has it.
+    #[cfg(test)]
     pub(crate) fn snapshot(&self) -> ConsumerOffsets {
-        let state = self.lock();
+        self.lock().whole()
+    }
+
+    /// The topics behind `after`, until `is_full` says so of a topic and its number of groups. Pulls get the lock
+    /// between two topics.
+    pub(crate) fn page(
+        &self,
+        after: &str,
+        mut is_full: impl FnMut(&str, usize) -> bool,
+    ) -> ConsumerOffsets {
         let mut out = ConsumerOffsets {
-            data_version: state.version,
+            data_version: self.lock().version,
             ..ConsumerOffsets::default()
         };
-        for (topic, groups) in &state.topics {
-            for (group, queues) in groups {
-                let key = format!("{topic}@{group}");
-                for (queue, progress) in queues {
-                    let put = |table: &mut BTreeMap<String, BTreeMap<i32, i64>>, value| {
-                        if let Some(offset) = value {
-                            table.entry(key.clone()).or_default().insert(*queue, offset);
-                        }
-                    };
-                    put(&mut out.offset_table, progress.committed);
-                    put(&mut out.pull_offset_table, progress.pulled);
-                    put(&mut out.reset_offset_table, progress.reset);
-                }
+        for topic in self.topics().iter().filter(|topic| ***topic > *after) {
+            let state = self.lock();
+            let mut rows = state.change_of(state.keys_in(topic));
+            drop(state);
+            let count = rows.offset_table.len();
+            rows.offset_table.retain(|_, queues| !queues.is_empty());
+            out.offset_table.extend(rows.offset_table);
+            out.reset_offset_table.extend(rows.reset_offset_table);
+            if is_full(topic, count) {
+                break;
             }
         }
         out
@@ -451,7 +467,7 @@ impl OffsetTable {
         }
     }
 
-    /// The time in the file on the disk; 0 without a file.
+    /// The time of the last write; 0 without a file.
     #[must_use]
     pub(crate) fn written_at(&self) -> i64 {
         self.lock().written_at
@@ -479,6 +495,7 @@ impl OffsetTable {
                 continue;
             };
             let resets = resets.remove(&key).unwrap_or_default();
+            state.note_unsaved(topic, group);
             // Queues that are not named went with a topic or group of the same name.
             if let Some(groups) = state.topics.get_mut(topic)
                 && let Some(queues) = groups.get_mut(group)
@@ -486,6 +503,7 @@ impl OffsetTable {
                 queues.retain(|id, _| committed.contains_key(id) || resets.contains_key(id));
                 if queues.is_empty() {
                     groups.remove(group);
+                    state.by_group.remove(topic, group);
                 }
             }
             for queue in committed.keys().chain(resets.keys()) {
@@ -495,7 +513,6 @@ impl OffsetTable {
             }
         }
         state.version = news.data_version;
-        state.changed = true;
     }
 
     /// Takes a master's whole table in place of this one. Only Java's has offsets in light queues, which are added.
@@ -507,12 +524,15 @@ impl OffsetTable {
         let mut committed = committed_in(whole);
         self.move_light(&mut committed, false);
         self.move_light(&mut resets, true);
+        // The rows are built and dropped outside the lock, which every pull needs.
+        let mut other = State::default();
+        fill(&mut other, committed, |it| &mut it.committed);
+        fill(&mut other, resets, |it| &mut it.reset);
         let mut state = self.lock();
-        state.topics.clear();
-        fill(&mut state, committed, |it| &mut it.committed);
-        fill(&mut state, resets, |it| &mut it.reset);
+        std::mem::swap(&mut state.topics, &mut other.topics);
+        std::mem::swap(&mut state.by_group, &mut other.by_group);
         state.version = version;
-        state.changed = true;
+        state.is_replaced = true;
     }
 
     fn move_light(&self, table: &mut BTreeMap<String, BTreeMap<i32, i64>>, is_reset: bool) {
@@ -524,35 +544,42 @@ impl OffsetTable {
         }
     }
 
-    /// The furthest offset of any group in each queue that is `wanted`.
+    /// The furthest offset of any group in each queue that the predicate of its topic wants.
     #[must_use]
-    pub(crate) fn furthest(&self, wanted: impl Fn(&str, u32) -> bool) -> Vec<(Box<str>, u32, i64)> {
+    pub(crate) fn furthest<F: Fn(u32) -> bool>(
+        &self,
+        wanted_in: impl Fn(&str) -> F,
+    ) -> Vec<(Box<str>, u32, i64)> {
         let state = self.lock();
         let mut found = Vec::new();
         for (topic, groups) in &state.topics {
+            let is_wanted = wanted_in(topic);
             let mut places: BTreeMap<u32, i64> = BTreeMap::new();
             for (queue, progress) in groups.values().flatten() {
-                if let (Ok(queue), Some(place)) = (u32::try_from(*queue), progress.committed) {
+                if let Ok(queue) = u32::try_from(*queue)
+                    && is_wanted(queue)
+                    && let Some(place @ 1..) = progress.committed
+                {
                     let furthest = places.entry(queue).or_default();
                     *furthest = place.max(*furthest);
                 }
             }
-            places.retain(|queue, place| *place > 0 && wanted(topic, *queue));
             let places = places.into_iter();
             found.extend(places.map(|(queue, place)| (topic.clone(), queue, place)));
         }
         found
     }
 
-    /// Takes offsets back that lie behind the end of their queue, which `end` says: the log was cut, and
+    /// Takes offsets back that lie behind the end of their queue, which `ends_in` gives: the log was cut, and
     /// what will stand there are other messages.
-    pub(crate) fn clip(&self, end: impl Fn(&str, i32) -> Option<i64>) {
+    pub(crate) fn clip<F: Fn(u32) -> i64>(&self, ends_in: impl Fn(&str) -> F) {
         let mut state = self.lock();
         let mut clipped = Vec::new();
         for (topic, groups) in &mut state.topics {
+            let end_of = ends_in(topic);
             for (group, queues) in groups {
                 for (queue, progress) in queues {
-                    let Some(end) = end(topic, *queue) else {
+                    let Ok(end) = u32::try_from(*queue).map(&end_of) else {
                         continue;
                     };
                     let places = [&mut progress.committed, &mut progress.reset];
@@ -570,29 +597,44 @@ impl OffsetTable {
             state.step();
         }
     }
-
-    /// Writes the file if anything moved since the last time; waits for a write that is under way.
-    pub(crate) fn flush(&self, now: Timestamp) -> Result<(), PersistError> {
-        let path = self.path.lock();
-        self.lock().has_new_start = false;
-        self.light.flush()?;
-        {
-            let mut state = self.lock();
-            if !std::mem::take(&mut state.changed) {
-                return Ok(());
-            }
-            state.version.timestamp = state.version.timestamp.max(now.millis());
-        }
-        let mut file = self.snapshot();
-        file.pull_offset_table.clear();
-        files::write_json(&path, &file.to_json_pretty())
-            .inspect_err(|_| self.lock().changed = true)?;
-        self.lock().written_at = file.data_version.timestamp;
-        Ok(())
-    }
 }
 
 impl State {
+    /// The version with some rows or with all, to be turned into text outside the lock.
+    fn copy(&self, only: Option<&Subscriptions>) -> Self {
+        let of_topic = |topic: &str, groups: &FxHashSet<Box<str>>| {
+            let queues = |group: &str| self.topics.get(topic)?.get(group).cloned();
+            let rows = groups
+                .iter()
+                .filter_map(|it| Some((it.clone(), queues(it)?)));
+            (topic.into(), rows.collect())
+        };
+        let topics = match only {
+            Some(only) => only
+                .iter()
+                .map(|(topic, groups)| of_topic(topic, groups))
+                .collect(),
+            None => self.topics.clone(),
+        };
+        Self {
+            topics,
+            version: self.version,
+            ..Self::default()
+        }
+    }
+
+    fn keys_in(&self, topic: &str) -> impl Iterator<Item = String> {
+        let groups = self.topics.get(topic).into_iter().flat_map(FxHashMap::keys);
+        groups.map(move |group| format!("{topic}@{group}"))
+    }
+
+    /// All rows, as the file has them.
+    fn whole(&self) -> ConsumerOffsets {
+        let mut rows = self.change_of(self.topics.keys().flat_map(|topic| self.keys_in(topic)));
+        rows.offset_table.retain(|_, queues| !queues.is_empty());
+        rows
+    }
+
     /// The whole progress of each `topic@group`, as the file has it. One without queues is gone.
     fn change_of(&self, keys: impl IntoIterator<Item = String>) -> ConsumerOffsets {
         let mut out = ConsumerOffsets {
@@ -631,6 +673,7 @@ impl State {
         let groups = self.topics.get_mut(topic).expect("inserted above");
         if !groups.contains_key(group) {
             groups.insert(group.into(), Queues::new());
+            self.by_group.add(topic, group);
         }
         groups
             .get_mut(group)
@@ -639,15 +682,22 @@ impl State {
             .or_default()
     }
 
-    /// Replicas are to hear of a group's progress in a topic.
+    fn note_unsaved(&mut self, topic: &str, group: &str) {
+        if !self.unsaved.get(topic).is_some_and(|it| it.contains(group)) {
+            let groups = self.unsaved.entry(topic.into()).or_default();
+            groups.insert(group.into());
+        }
+    }
+
+    /// The disk and the replicas are to get a group's progress in a topic.
     fn note(&mut self, topic: &str, group: &str) {
+        self.note_unsaved(topic, group);
         if let Some(news) = &mut self.news {
             news.insert(format!("{topic}@{group}"));
         }
     }
 
     fn step(&mut self) {
-        self.changed = true;
         self.commits += 1;
         if self.commits % VERSION_STEP == 1 {
             self.version.counter += 1;
@@ -672,116 +722,5 @@ fn fill(
         for (queue, offset) in queues {
             *field(state.progress(topic, group, queue)) = Some(offset);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn table() -> (tempfile::TempDir, OffsetTable) {
-        let folder = tempfile::tempdir().unwrap();
-        let table = OffsetTable::open(folder.path(), Box::new(())).unwrap();
-        (folder, table)
-    }
-
-    #[test]
-    fn a_pending_reset_wins_over_commits_until_it_is_taken() {
-        let (_folder, table) = table();
-        table.commit("t", "g", 0, 100);
-        table.set_reset("t", "g", 0, 5);
-        assert_eq!(table.commit("t", "g", 0, 120), Pending::Reset);
-        assert_eq!(table.committed("t", "g", 0), Some(5));
-        assert_eq!(table.take_reset("t", "g", 0), Some(5));
-        assert_eq!(table.take_reset("t", "g", 0), None);
-        assert_eq!(table.commit("t", "g", 0, 6), Pending::None);
-        assert_eq!(table.committed("t", "g", 0), Some(6));
-    }
-
-    #[test]
-    fn offsets_are_there_after_a_flush_and_a_new_start() {
-        let (folder, table) = table();
-        table.commit("t", "%RETRY%g", 3, 7);
-        table.flush(Timestamp::from_millis(1)).unwrap();
-        let again = OffsetTable::open(folder.path(), Box::new(())).unwrap();
-        assert_eq!(again.committed("t", "%RETRY%g", 3), Some(7));
-    }
-
-    #[test]
-    fn flushes_of_several_threads_take_turns() {
-        let (folder, table) = table();
-        let commit_and_flush = |queue| {
-            for offset in 1..=5 {
-                table.commit("t", "g", queue, offset);
-                table.flush(Timestamp::from_millis(1)).unwrap();
-            }
-        };
-        std::thread::scope(|scope| {
-            for queue in 0..4 {
-                scope.spawn(move || commit_and_flush(queue));
-            }
-        });
-        let again = OffsetTable::open(folder.path(), Box::new(())).unwrap();
-        assert!((0..4).all(|queue| again.committed("t", "g", queue) == Some(5)));
-    }
-
-    #[test]
-    fn a_deleted_topic_or_group_leaves_no_offset_of_any_kind() {
-        let (_folder, table) = table();
-        table.commit("t", "g", 0, 1);
-        table.note_pull("t", "g", 0, (0, 2));
-        table.commit("u", "g", 0, 1);
-        table.remove_topic("t");
-        assert!(table.pulled("t", "g", 0).is_none());
-        table.remove_group("g");
-        let left = table.snapshot();
-        assert!(left.offset_table.is_empty() && left.pull_offset_table.is_empty());
-    }
-
-    #[test]
-    fn a_replica_that_follows_the_news_has_the_same_progress() {
-        let (_folder, master) = table();
-        let (_other, replica) = table();
-        master.commit("t", "old", 0, 3);
-        master.commit("again", "g", 1, 9);
-        master.note_changes();
-        assert!(master.take_news(10).is_none());
-        replica.take_over(master.snapshot());
-        master.commit("t", "g", 0, 7);
-        master.commit("t", "g", 1, 8);
-        master.set_reset("t", "h", 2, 5);
-        master.remove_group("old");
-        master.remove_topic("again");
-        master.commit("again", "g", 0, 1);
-        let mut parts = 0;
-        while let Some(news) = master.take_news(2) {
-            replica.follow(news);
-            parts += 1;
-        }
-        assert_eq!(parts, 2);
-        let (mut here, mut there) = (master.snapshot(), replica.snapshot());
-        (here.data_version, there.data_version) = Default::default();
-        assert_eq!(here, there);
-        assert_eq!(replica.committed("t", "h", 2), Some(5));
-    }
-
-    #[test]
-    fn an_offset_behind_the_end_of_a_cut_queue_is_taken_back() {
-        let (_folder, table) = table();
-        table.commit("t", "g", 0, 1000);
-        table.commit("t", "g", 1, 10);
-        table.set_reset("t", "g", 2, 950);
-        table.clip(|_, _| Some(900));
-        assert_eq!(table.committed("t", "g", 0), Some(900));
-        assert_eq!(table.committed("t", "g", 1), Some(10));
-        assert_eq!(table.take_reset("t", "g", 2), Some(900));
-    }
-
-    #[test]
-    fn a_lower_commit_is_taken() {
-        let (_folder, table) = table();
-        table.commit("t", "g", 0, 10);
-        table.commit("t", "g", 0, 4);
-        assert_eq!(table.committed("t", "g", 0), Some(4));
     }
 }

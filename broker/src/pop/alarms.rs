@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use rmq_pop::Queue;
 use rmq_types::Moment;
 
-use super::{Cell, Pops, handler, step};
+use super::{Cell, Pops, handler, recovery, step};
 use crate::shared::Scheduler;
 
 /// How often a sealed broker checks whether its alarms may ring again.
@@ -83,6 +83,7 @@ impl Alarms {
 /// The thread.
 pub(super) fn run(pops: &Pops) {
     while pops.alarms.scheduler.wait() {
+        recovery::go_on(pops);
         if pops.shared.role.is_sealed() {
             // The log would refuse what a revival writes.
             pops.alarms.scheduler.wake_in(SEALED_PAUSE);

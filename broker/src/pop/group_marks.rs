@@ -23,7 +23,7 @@ use super::{
 use crate::shared::{ReplicatedTable as _, Shared, Tables, change_log};
 
 /// Stored topic, group, queue.
-type Key = (String, String, u32);
+pub(super) type Key = (String, String, u32);
 
 /// The mark of one queue, its list of unfinished messages, and its ordered batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

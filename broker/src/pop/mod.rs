@@ -15,7 +15,8 @@
 //! | `group_marks` | what a lost master had in flight |
 //! | `orders` | `consumerOrderInfo.json` |
 //! | `role` | what a master writes at a fence, and forgets when it is none any more |
-//! | `start` | recovery, and the last writes of a stop |
+//! | `recovery`, `replay` | when and how a new master reads the revive topic |
+//! | `start` | the cells that result from it, and the last writes of a stop |
 //! | `priority` | when a pop starts at the highest priority |
 //! | `wheel` | what a Java broker's timer still held |
 //!
@@ -40,6 +41,8 @@ mod marks;
 mod metrics;
 mod orders;
 mod priority;
+pub(crate) mod recovery;
+mod replay;
 mod revive;
 mod role;
 mod start;
@@ -71,6 +74,7 @@ use alarms::Alarms;
 use cell::Cells;
 use group_marks::GroupMarks;
 use marks::Marks;
+use recovery::Recovery;
 use revive::Revive;
 use step::wake as wake_cell;
 use waits::Waits;
@@ -79,7 +83,7 @@ pub(crate) use cell::{Cell, Place};
 pub(crate) use figures::{Counters, GroupFigures, note_acks};
 pub(crate) use revive::durable;
 pub(crate) use role::{forget_all, forget_former, save_all};
-pub(crate) use start::{close, recover, save_inherited};
+pub(crate) use start::{close, save_inherited};
 pub(crate) use step::{Carried, step, step_on};
 pub(crate) use take::{OnDisk, Taken, TakenBatch, Wish, WishKind, is_ready, peek, take};
 pub(crate) use waits::Held;
@@ -97,6 +101,7 @@ pub(crate) struct Pops {
     marks: Marks,
     /// Marks that go from a master to the next one.
     pub(crate) group_marks: GroupMarks,
+    pub(crate) recovery: Recovery,
     /// Pops that wait.
     pub(crate) waits: Waits,
     /// What is due when.
@@ -109,7 +114,7 @@ pub(crate) struct Pops {
 }
 
 impl Pops {
-    /// Opens what lies in `folder`; [`recover`] brings the queues back.
+    /// Opens what lies in `folder`; a promotion brings the queues back.
     pub(crate) fn open(
         shared: Arc<Shared>,
         folder: &Path,
@@ -135,6 +140,7 @@ impl Pops {
             revive: Revive::new(&shared.identity.cluster),
             marks,
             group_marks: GroupMarks::default(),
+            recovery: Recovery::default(),
             waits: Waits::new(limits, waiting),
             alarms: Alarms::new(since),
             counters: Counters::default(),
@@ -259,6 +265,9 @@ pub(crate) fn retries_arrived(pops: &Pops, topic: &str, count: usize) {
 
 /// A topic was deleted: what is in flight of it is void, and who waits for it is answered.
 pub(crate) fn topic_deleted(pops: &Pops, topic: &str) {
+    pops.recovery.edit(|replay| {
+        replay.deleted_topics.insert(topic.to_owned());
+    });
     for cell in pops.cells.take_topic(topic) {
         step::void(pops, &cell);
     }
@@ -275,6 +284,9 @@ pub(crate) fn answer_waiting(pops: &Pops, topic: &str) {
 
 /// A group was deleted: what it had in flight is void.
 pub(crate) fn group_deleted(pops: &Pops, group: &str) {
+    pops.recovery.edit(|replay| {
+        replay.deleted_groups.insert(group.to_owned());
+    });
     for cell in pops.cells.take_group(group) {
         step::void(pops, &cell);
     }

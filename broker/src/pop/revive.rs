@@ -8,7 +8,7 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use parking_lot::Mutex;
-use rmq_pop::{AckWrite, CheckpointWrite, RecordKey, ReviveQueue};
+use rmq_pop::{AckWrite, Action, CheckpointWrite, RecordKey, ReviveQueue};
 use rmq_protocol::{
     message::properties::{self, names},
     pop::{
@@ -205,6 +205,19 @@ pub(super) fn resolved(pops: &Pops, queue: u8, at: QueueOffset) {
     let mut noted = noted.lock();
     noted.resolved(at);
     advance(pops, queue, &mut noted);
+}
+
+/// Notes the records that a queue without a cell is done with.
+pub(super) fn resolve_all(pops: &Pops, actions: &[Action]) {
+    for action in actions {
+        if let Action::Resolved {
+            revive_queue,
+            revive_offset,
+        } = action
+        {
+            resolved(pops, *revive_queue, *revive_offset);
+        }
+    }
 }
 
 /// Commits what the revive queue is done with.

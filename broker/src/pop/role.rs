@@ -15,6 +15,7 @@ pub(crate) fn save_all(pops: &Pops) {
 /// This broker is not master any more: what was in flight is the new master's, which finds it in the
 /// log. Nothing is written for it here.
 pub(crate) fn forget_all(pops: &Pops) {
+    pops.recovery.cancel();
     for cell in pops.cells.take_all() {
         if let Some(slot) = cell.slot {
             pops.marks.free(slot);
@@ -30,6 +31,8 @@ pub(crate) fn forget_all(pops: &Pops) {
 
 /// Another broker is master: the marks of this one say nothing any more, also after its next start.
 pub(crate) fn forget_former(pops: &Pops) {
+    // A promotion that failed after it had begun is followed by no demotion.
+    pops.recovery.cancel();
     drop(pops.marks.take_former());
     if let Err(error) = pops.marks.adopt() {
         tracing::warn!(

@@ -1,27 +1,18 @@
 //! Bringing back what was in flight, and the last writes of a stop.
 //!
-//! **Invariant:** records are given to their queues before any pop is served, each once and in the
-//! order of their revive queue; the former marks stay in place until all of them count again.
+//! **Invariant:** records are given to their queues before any pop is served, and the former marks stay in place
+//! until all of them count again.
 
-use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
-use rmq_pop::{
-    Actions, InFlightMark, Invisible, Now, Queue, Recovery, ReviveQueue, SavedCheckpoint,
-};
-use rmq_protocol::{
-    message::{
-        Record,
-        properties::{self, names},
-    },
-    pop::{AckRecord, CheckpointRecord, ReviveRecord},
-};
-use rmq_types::{QueueOffset, Timestamp, pop::REVIVE_GROUP};
+use rmq_pop::{Actions, InFlightMark, OrderState, Recovery};
+use rmq_types::QueueOffset;
 
 use super::{
     Cell, Place, Pops,
-    group_marks::epoch_of_tables,
+    group_marks::{Key, epoch_of_tables},
     marks::{self, BLOCKS_MAX, Former, Kept},
-    orders::Saved,
+    replay::{Inherited, Machine, Replay},
     revive,
     step::{Carried, carry_out, locked},
     wheel,
@@ -29,66 +20,33 @@ use super::{
 use crate::{
     config::FlushDiskType,
     files::{LoadError, PersistError},
-    shared::{QueueCursor, Shared, Stop},
+    shared::Shared,
 };
 
-/// What was found so far. What the queues ask for is carried out when every record was read: an
-/// offset of the revive group that moved earlier would pass over the others.
-#[derive(Default)]
-struct Recovered {
-    cells: BTreeMap<(String, String, u32), Arc<Cell>>,
-    asked: Vec<(Arc<Cell>, Actions)>,
-}
-
-impl Recovered {
-    fn event<R>(
-        &mut self,
-        pops: &Pops,
-        cell: &Arc<Cell>,
-        event: impl FnOnce(&mut Queue, Now, &mut Actions) -> R,
-    ) -> R {
-        let mut out = Actions::new();
-        let result = locked(pops, cell, &mut out, event);
-        if !out.is_empty() {
-            self.asked.push((Arc::clone(cell), out));
-        }
-        result
-    }
-}
-
-/// Brings back every queue. Not on an io thread; no request is served yet.
-pub(crate) fn recover(pops: &Pops) -> Result<(), LoadError> {
+/// The part of a recovery that must precede the first send, because it depends on where the queues end.
+pub(super) fn prepare(pops: &Pops) -> Result<Inherited, LoadError> {
     wheel::deliver(pops);
     make_readable(&pops.shared)?;
-    let mut cells = Recovered::default();
-    for (number, noted) in pops.revive.queues() {
-        let topic = pops.revive.topic();
-        let stored = pops.offsets().committed(topic, REVIVE_GROUP, number.into());
-        let stored = stored.and_then(|offset| u64::try_from(offset).ok());
-        let from = ReviveQueue::from_java_offset(stored.map(QueueOffset::new));
-        *noted.lock() = ReviveQueue::new(from);
-        recover_queue(pops, number, from, &mut cells)?;
-    }
+    let store = &pops.shared.store;
+    let end = |(topic, _, queue): &Key| store.next_queue_offset(topic, *queue).unwrap_or(0) as u64;
+    let own_batches = pops.load_orders()?;
     // Later ones count: this broker's own marks are newer than those in the log, its batches older.
-    let (mut marks, batches) = pops.group_marks.take_inherited();
-    marks.extend(pops.marks.take_former());
-    let mut orders = pops.load_orders()?;
-    orders.extend(batches);
-    for former in &marks {
-        let place = (former.stored.as_str(), former.group.as_str(), former.queue);
-        cell_at(pops, place, &mut cells);
-    }
-    for (topic, group, queue, _) in &orders {
-        cell_at(pops, (topic, group, *queue), &mut cells);
-    }
-    finish(pops, cells, &marks, orders);
-    if let Err(error) = pops.marks.adopt() {
-        tracing::warn!(
-            %error,
-            "cannot replace the pop recovery marks; those of the previous run remain on disk"
-        );
-    }
-    Ok(())
+    let (marks, batches) = pops.group_marks.take_inherited();
+    let marks = marks.into_iter().chain(pops.marks.take_former());
+    let marks = marks.map(|former| {
+        let key = (former.stored.clone(), former.group.clone(), former.queue);
+        let kept = before(end(&key), former.kept);
+        (key, Former { kept, ..former })
+    });
+    let batches = own_batches.into_iter().chain(batches);
+    let mut orders: BTreeMap<Key, OrderState> = batches
+        .map(|(topic, group, queue, state)| ((topic, group, queue), state))
+        .collect();
+    orders.retain(|key, order| order.end.get() <= end(key));
+    Ok(Inherited {
+        marks: marks.collect(),
+        orders,
+    })
 }
 
 /// With `SYNC_FLUSH`, a record that was just imported can be read only once it is on the disk.
@@ -133,149 +91,6 @@ pub(crate) fn save_inherited(pops: &Pops) -> Result<(), PersistError> {
     pops.write_orders(batches)
 }
 
-/// The cell of a queue whose topic and group are still there.
-fn cell_at(
-    pops: &Pops,
-    (stored, group, queue): (&str, &str, u32),
-    cells: &mut Recovered,
-) -> Option<Arc<Cell>> {
-    let key = (stored.to_owned(), group.to_owned(), queue);
-    if let Some(known) = cells.cells.get(&key) {
-        return Some(Arc::clone(known));
-    }
-    if pops.shared.tables.topic(stored).is_err() || !pops.shared.tables.groups().contains(group) {
-        return None;
-    }
-    let place = Place::of_stored(stored, group, queue)?;
-    let cell = pops.cells.get_or_make(place, pops.options, &pops.marks);
-    cells.cells.insert(key, Arc::clone(&cell));
-    Some(cell)
-}
-
-/// Fails if the queue cannot be read now: messages that were popped and never acked would be lost.
-fn recover_queue(
-    pops: &Pops,
-    number: u8,
-    from: QueueOffset,
-    cells: &mut Recovered,
-) -> Result<(), LoadError> {
-    let topic = pops.revive.topic();
-    let mut cursor = QueueCursor::new(topic, number.into(), from.get() as i64);
-    let stop = cursor.read(&pops.shared, |offset, record| {
-        let at = QueueOffset::new(offset as u64);
-        let parts = recover_record(pops, record, (number, at), cells);
-        if let Some(noted) = pops.revive.queue(number) {
-            noted.lock().note(at, parts);
-        }
-        ControlFlow::Continue(())
-    });
-    if stop == Stop::End {
-        return Ok(());
-    }
-    Err(LoadError::Io {
-        path: format!("consumequeue/{topic}/{number}").into(),
-        source: std::io::Error::other(
-            "its records cannot be read at the moment; see the broker's log output",
-        ),
-    })
-}
-
-/// Gives a record to its queue; says how many parts of it are open.
-fn recover_record(
-    pops: &Pops,
-    record: &Record<'_>,
-    (number, at): (u8, QueueOffset),
-    cells: &mut Recovered,
-) -> u32 {
-    let tag = properties::get_str(record.properties, names::TAGS).unwrap_or_default();
-    match ReviveRecord::decode(tag, record.body) {
-        Ok(ReviveRecord::Checkpoint(checkpoint)) => {
-            recover_checkpoint(pops, &checkpoint, (number, at), cells)
-        }
-        Ok(ReviveRecord::Ack(ack)) => {
-            recover_acks(pops, &of_one(ack), cells);
-            0
-        }
-        Ok(ReviveRecord::BatchAck(acks)) => {
-            recover_acks(pops, &acks, cells);
-            0
-        }
-        Err(error) => {
-            tracing::error!(
-                revive_queue = number, offset = %at.get(), %error,
-                "skipping an invalid revive record"
-            );
-            0
-        }
-    }
-}
-
-fn of_one(ack: AckRecord) -> AckRecord {
-    AckRecord {
-        ack_offsets: vec![ack.ack_offset],
-        ..ack
-    }
-}
-
-fn recover_checkpoint(
-    pops: &Pops,
-    record: &CheckpointRecord,
-    (number, at): (u8, QueueOffset),
-    cells: &mut Recovered,
-) -> u32 {
-    let (Ok(queue), Ok(start)) = (
-        u32::try_from(record.queue_id),
-        u64::try_from(record.start_offset),
-    ) else {
-        return 0;
-    };
-    let messages = match record.messages() {
-        Ok(messages) => messages,
-        Err(error) => {
-            tracing::error!(%error, "skipping an invalid pop checkpoint");
-            return 0;
-        }
-    };
-    let messages: Vec<(QueueOffset, bool)> = messages
-        .into_iter()
-        .map(|(offset, open)| (QueueOffset::new(offset), open))
-        .collect();
-    let invisible = Invisible::of_change(record.invisible_time.max(0));
-    let Ok(invisible) = invisible else { return 0 };
-    let Some(cell) = cell_at(pops, (&record.topic, &record.group, queue), cells) else {
-        return 0;
-    };
-    let saved = SavedCheckpoint {
-        start: QueueOffset::new(start),
-        pop_time: Timestamp::from_millis(record.pop_time),
-        invisible,
-        revive_queue: number,
-        revive_offset: at,
-        messages: &messages,
-    };
-    cells.event(pops, &cell, |queue, now, out| {
-        queue.recover_checkpoint(now, &saved, out)
-    })
-}
-
-fn recover_acks(pops: &Pops, record: &AckRecord, cells: &mut Recovered) {
-    let (Ok(queue), Ok(start)) = (
-        u32::try_from(record.queue_id),
-        u64::try_from(record.start_offset),
-    ) else {
-        return;
-    };
-    let Some(cell) = cell_at(pops, (&record.topic, &record.group, queue), cells) else {
-        return;
-    };
-    let offsets = record.ack_offsets.iter();
-    let offsets = offsets.filter_map(|&offset| u64::try_from(offset).ok().map(QueueOffset::new));
-    cells.event(pops, &cell, |queue, _, out| {
-        let pop_time = Timestamp::from_millis(record.pop_time);
-        queue.recover_acks(QueueOffset::new(start), pop_time, offsets, out);
-    });
-}
-
 /// What is kept of the messages before `end`, where their queue ends: a power cut may have taken those
 /// behind it, and others will stand in their place.
 fn before(end: u64, kept: Kept) -> Kept {
@@ -290,76 +105,96 @@ fn before(end: u64, kept: Kept) -> Kept {
     }
 }
 
-/// Every record was given: offsets, marks and ordered batches complete the picture.
-fn finish(pops: &Pops, mut found: Recovered, marks: &[Former], orders: Vec<Saved>) {
-    let mut orders: BTreeMap<_, _> = orders
-        .into_iter()
-        .map(|(topic, group, queue, state)| ((topic, group, queue), state))
-        .collect();
-    let marks: BTreeMap<_, _> = marks
-        .iter()
-        .map(|one| ((one.stored.as_str(), one.group.as_str(), one.queue), one))
-        .collect();
-    let cells = std::mem::take(&mut found.cells);
-    let count = cells.len();
-    for (key, cell) in cells {
-        let (topic, group, queue) = (&key.0, &key.1, key.2);
-        let end = pops
-            .shared
-            .store
-            .next_queue_offset(topic, queue)
-            .unwrap_or(0) as u64;
-        let former = marks.get(&(topic.as_str(), group.as_str(), queue)).copied();
-        let kept = before(end, former.map(|one| one.kept).unwrap_or_default());
-        let (reset, stored) = pops.offsets().reset_pending(topic, group, queue as i32);
-        let stored = stored.and_then(|offset| u64::try_from(offset).ok());
-        // The table is some seconds old after a kill; a reset that nobody took counts over both.
-        let committed = match (stored, kept.committed) {
-            (Some(one), Some(other)) if !reset => Some(one.max(other)),
-            (one, other) => one.or(other),
-        };
-        let ordered_group = pops.shared.tables.groups().get(group);
-        let ordered_group = ordered_group.is_some_and(|config| config.consume_message_orderly);
-        let recovery = Recovery {
-            committed: committed.map(QueueOffset::new),
-            mark: kept.mark.filter(|mark: &InFlightMark| mark.next.get() > 0),
-            // After a reset that nobody took, what was finished is to come again.
-            unfinished: former
-                .filter(|_| !reset)
-                .and_then(|one| one.unfinished.clone()),
-            ordered: kept.ordered || ordered_group,
-        };
-        let order = orders.remove(&key).filter(|order| order.end.get() <= end);
-        found.event(pops, &cell, |machine, now, out| {
-            if let Some(order) = &order {
-                machine.recover_order(now, order);
-            }
-            machine.recovered(now, &recovery, out);
-        });
-        if let Some(committed) = committed.filter(|_| !reset) {
-            pops.offsets()
-                .commit(topic, group, queue as i32, committed as i64);
+/// The recovered cells, each with what its queue asks for.
+pub(super) struct Installed(Vec<(Arc<Cell>, Actions)>);
+
+/// Every record was read: moves the machines into cells, where offsets, marks and ordered batches complete them.
+pub(super) fn install(pops: &Pops, mut replay: Replay) -> Installed {
+    for ((_, noted), position) in pops.revive.queues().zip(replay.positions) {
+        *noted.lock() = position.noted;
+    }
+    let mut cells = Vec::new();
+    for (key, mut machine) in replay.machines {
+        let (topic, group, _) = &key;
+        if replay.deleted_topics.contains(topic) || replay.deleted_groups.contains(group) {
+            machine.queue.deleted(&mut machine.asked);
+            revive::resolve_all(pops, &machine.asked);
+            continue;
         }
+        let former = replay.inherited.marks.remove(&key);
+        let order = replay.inherited.orders.get(&key);
+        cells.push(install_one(pops, machine, former, order));
     }
-    for (cell, mut out) in found.asked {
-        carry_out(pops, &cell, &mut out, &mut Carried::default());
-    }
-    for (number, noted) in pops.revive.queues() {
-        revive::advance(pops, number, &mut noted.lock());
-    }
-    if count > 0 {
-        let (in_flight, _, bytes) = pops.totals();
-        tracing::info!(
-            queues = count,
-            in_flight,
-            bytes,
-            "restored in-flight messages"
+    if let Err(error) = pops.marks.adopt() {
+        tracing::warn!(
+            %error,
+            "cannot replace the pop recovery marks; those of the previous run remain on disk"
         );
+    }
+    Installed(cells)
+}
+
+fn install_one(
+    pops: &Pops,
+    mut machine: Machine,
+    former: Option<Former>,
+    order: Option<&OrderState>,
+) -> (Arc<Cell>, Actions) {
+    let cell = pops
+        .cells
+        .get_or_make(machine.place, pops.options, &pops.marks);
+    let (topic, group, id) = cell.place.key();
+    let kept = former.as_ref().map(|one| one.kept).unwrap_or_default();
+    let (reset, stored) = pops.offsets().reset_pending(topic, group, id);
+    let stored = stored.and_then(|offset| u64::try_from(offset).ok());
+    // The table is some seconds old after a kill; a reset that nobody took counts over both.
+    let committed = match (stored, kept.committed) {
+        (Some(one), Some(other)) if !reset => Some(one.max(other)),
+        (one, other) => one.or(other),
+    };
+    let ordered_group = pops.shared.tables.groups().get(group);
+    let ordered_group = ordered_group.is_some_and(|config| config.consume_message_orderly);
+    let recovery = Recovery {
+        committed: committed.map(QueueOffset::new),
+        mark: kept.mark.filter(|mark: &InFlightMark| mark.next.get() > 0),
+        // After a reset that nobody took, what was finished is to come again.
+        unfinished: former.filter(|_| !reset).and_then(|one| one.unfinished),
+        ordered: kept.ordered || ordered_group,
+    };
+    locked(pops, &cell, &mut machine.asked, |queue, now, out| {
+        *queue = machine.queue;
+        if let Some(order) = order {
+            queue.recover_order(now, order);
+        }
+        queue.recovered(now, &recovery, out);
+    });
+    if let Some(committed) = committed.filter(|_| !reset) {
+        pops.offsets().commit(topic, group, id, committed as i64);
+    }
+    (cell, machine.asked)
+}
+
+impl Installed {
+    pub(super) fn carry_out(self, pops: &Pops) {
+        let queues = self.0.len();
+        for (cell, mut out) in self.0 {
+            carry_out(pops, &cell, &mut out, &mut Carried::default());
+        }
+        for (number, noted) in pops.revive.queues() {
+            revive::advance(pops, number, &mut noted.lock());
+        }
+        if queues > 0 {
+            let (in_flight, _, bytes) = pops.totals();
+            tracing::info!(queues, in_flight, bytes, "restored in-flight messages");
+        }
     }
 }
 
 /// Writes what only memory holds; a later start needs no mark then.
 pub(crate) fn close(pops: &Pops) {
+    if pops.recovery.cancel() {
+        return;
+    }
     let mut left = 0;
     super::save_all(pops);
     if pops.shared.store.flush().is_ok() {

@@ -22,7 +22,7 @@ impl Subsystem for Pops {
     fn promote(&self, promotion: &Promotion) -> Result<(), LoadError> {
         self.group_marks
             .inherit(promotion.previous_epoch, promotion.log_end);
-        super::recover(self)
+        super::recovery::begin(self, promotion)
     }
 
     fn fence(&self) {

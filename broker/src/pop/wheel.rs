@@ -2,7 +2,7 @@
 //!
 //! A Java broker sends these records to itself with a delay: until the invisible time of a message is
 //! over, its checkpoint lies under the timer's topic alone, while the group's offset is past the
-//! message already. Here they go to the revive topic at once, where [`super::recover`] finds them.
+//! message already. Here they go to the revive topic at once, where the recovery finds them.
 //!
 //! **Invariant:** what was copied is not copied again once the offset table was written; a record
 //! that is there twice counts once. A record that cannot be copied is tried again at the next start.

@@ -157,6 +157,14 @@ impl<W> Holds<W> {
         due.into_iter().filter_map(|id| self.remove(id)).collect()
     }
 
+    /// Takes at most `limit` waiters of a pass. Those of one connection leave together, in one write.
+    pub(crate) fn take_some(&mut self, pass: &Unvisited, limit: usize) -> Vec<Waiter<W>> {
+        let connections = self.connections.values();
+        let ids = connections.flat_map(|ids| ids.range(pass.clone()));
+        let ids: Vec<Id> = ids.take(limit).copied().collect();
+        ids.into_iter().filter_map(|id| self.remove(id)).collect()
+    }
+
     /// Forgets the waiters of a closed connection.
     pub(crate) fn forget(&mut self, connection: u64) {
         for id in self.connections.remove(&connection).unwrap_or_default() {
@@ -245,6 +253,23 @@ mod tests {
         }
         assert!(unvisited.is_empty());
         assert_eq!(holds.len_of("t", 0), 5);
+    }
+
+    #[test]
+    fn waiters_are_released_by_connection_and_later_ones_stay() {
+        let mut holds = Holds::new(10);
+        for number in 0..6 {
+            holds.hold("t", 0, waiter(0, 100, number % 2)).unwrap();
+        }
+        let pass = holds.start_pass();
+        holds.hold("t", 0, waiter(0, 100, 0)).unwrap();
+        for _ in 0..2 {
+            let taken = holds.take_some(&pass, 3);
+            assert_eq!(taken.len(), 3);
+            assert!(taken.iter().all(|it| it.connection == taken[0].connection));
+        }
+        assert!(holds.take_some(&pass, 3).is_empty());
+        assert_eq!(holds.len(), 1);
     }
 
     #[test]

@@ -37,6 +37,10 @@ use hold::{Holds, Unvisited, Waiter};
 
 pub(crate) use serve::{ANSWER_BYTES_MAX, serve};
 
+/// Pulls that are released at a time after a change of role. Their clients pull again at once, and sends must not
+/// queue behind all of them. The others still get every message that this member copies meanwhile.
+pub(crate) const RELEASE_MAX: usize = 256;
+
 /// A pull that waits for a message.
 #[derive(Clone, Debug)]
 pub(crate) struct HeldPull {
@@ -68,6 +72,8 @@ pub(crate) struct Pulls {
     shared: Arc<Shared>,
     this: Weak<Self>,
     holds: Mutex<Holds<HeldPull>>,
+    /// Those that waited at the last change of role, while any is left.
+    outdated: Mutex<Option<Unvisited>>,
     /// Their number, which the store's listener reads without the lock.
     waiting: Arc<AtomicUsize>,
 }
@@ -79,6 +85,7 @@ impl Pulls {
             shared,
             this: this.clone(),
             holds: Mutex::new(holds),
+            outdated: Mutex::default(),
             waiting,
         })
     }
@@ -203,6 +210,20 @@ impl Pulls {
         self.holds.lock().next_deadline()
     }
 
+    /// Answers some of the pulls that waited at the last change of role. Returns whether more may be left.
+    pub(crate) fn release_outdated(&self) -> bool {
+        let Some(pass) = self.outdated.lock().clone() else {
+            return false;
+        };
+        let released = self.update(|holds| holds.take_some(&pass, RELEASE_MAX));
+        for waiter in &released {
+            answer_pull(&self.shared, &waiter.what);
+        }
+        let mut outdated = self.outdated.lock();
+        outdated.take_if(|it| *it == pass && released.len() < RELEASE_MAX);
+        outdated.is_some()
+    }
+
     /// Drops every pull without a response.
     pub(crate) fn abandon(&self) {
         self.update(Holds::drain);
@@ -211,7 +232,11 @@ impl Pulls {
 
 impl Subsystem for Pulls {
     fn wake(&self) {
-        self.answer(Holds::drain);
+        let pass = self.holds.lock().start_pass();
+        *self.outdated.lock() = Some(pass);
+        if self.release_outdated() {
+            self.shared.process.tempo.stir();
+        }
     }
 
     fn topic_deleted(&self, topic: &str) {

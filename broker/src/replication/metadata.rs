@@ -23,8 +23,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use rmq_net::Client;
+use rmq_protocol::header::{NEXT_PAGE_FIELD, PAGE_FIELD};
 use rmq_protocol::{
+    header::FIRST_PAGE,
     message::Record,
     remoting::{Command, response_code},
 };
@@ -36,7 +39,7 @@ use crate::{
     files::{PersistError, write_json},
     metadata::TakeOverError,
     shared::{
-        NEXT_PAGE_FIELD, PAGE_FIELD, ReplicatedTable, Replication, RoleState, Shared,
+        ReplicatedTable, Replication, RoleState, Shared,
         change_log::{
             ChangeLog, MARK_FILE, Parts, Stamps, Taking,
             old_queues::OldQueues,
@@ -46,6 +49,7 @@ use crate::{
     },
 };
 
+pub(crate) use before_log::fetch_queue_ends;
 use before_log::take_ends;
 pub(super) use before_log::{OldEnds, prepare_to_follow};
 pub(crate) use rebuild::check_tables;
@@ -58,10 +62,12 @@ const ASK_AGAIN: Duration = Duration::from_millis(500);
 const ASK_MAX: Duration = Duration::from_secs(10);
 /// In question 43: a replica of ours asks. Only a master answers it, and with the resets that are pending.
 pub(crate) const FOR_REPLICA_FIELD: &str = "rmqForReplica";
+/// In its response: the master's tables hold every change before this offset of the queue of changes.
+pub(crate) const CHANGES_FIELD: &str = "rmqChanges";
 
 /// Why a master's tables were not taken over; it is asked again.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum AskError {
+pub(crate) enum AskError {
     #[error(transparent)]
     Call(#[from] rmq_net::CallError),
     #[error("request {code} was refused with code {answer}")]
@@ -118,7 +124,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let end = shared
             .store
             .max_queue_offset(&replication.metadata.topic, 0);
-        if !replication.is_master() && end.unwrap_or(0) == taking.lock().next {
+        // Whoever holds the lock may wait for the disk, and this thread also sends heartbeats.
+        let next = taking.try_lock().map(|it| it.next);
+        if !replication.is_master() && next == Some(end.unwrap_or(0)) {
             continue;
         }
         let (shared, replication) = (Arc::clone(&shared), Arc::clone(&replication));
@@ -161,6 +169,7 @@ pub(crate) async fn run_alone(shared: Arc<Shared>) {
 /// The log begins anew, and changes were missed: the master is asked for everything.
 pub(super) fn forget_place(log: &ChangeLog) {
     *log.taking.lock() = Taking::default();
+    *log.snapshot.lock() = None;
 }
 
 /// The master whose whole tables are wanted.
@@ -168,7 +177,7 @@ fn whom_to_ask(role: &RoleState, replication: &Replication) -> Option<(String, M
     let master = replication.master_address()?;
     let epoch = replication.epoch();
     let java = replication.follows_java.load(Ordering::Acquire);
-    let mut taking = replication.metadata.taking.lock();
+    let mut taking = replication.metadata.taking.try_lock()?;
     let rest = match taking.whole_of == Some(epoch) {
         true if java || role.is_migrating() => ASK_JAVA_EVERY,
         true => return None,
@@ -188,11 +197,15 @@ async fn take_whole(
     epoch: MasterEpoch,
 ) -> Result<(), AskError> {
     // Changes from here on may be missing in what is sent.
-    let next = shared
+    let copied = shared
         .store
         .max_queue_offset(&replication.metadata.topic, 0);
     let request = |code| Command::request(code).with_ext(FOR_REPLICA_FIELD, "true");
     let tables = ask_tables(shared, master, request).await?;
+    let mut fields = tables
+        .iter()
+        .filter_map(|(_, it)| it.ext.get(CHANGES_FIELD));
+    let included: i64 = fields.find_map(|it| it.parse().ok()).unwrap_or(0);
     let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
     let taken = tokio::task::spawn_blocking(move || -> Result<(), AskError> {
         let mut taking = replication.metadata.taking.lock();
@@ -209,8 +222,11 @@ async fn take_whole(
         for (table, response) in tables {
             table.restore(&response.body)?;
         }
-        taking.next = next.unwrap_or(0);
-        taking.parts = Parts::default();
+        // Only what the tables may lack is applied again, however much of the log has arrived meanwhile.
+        let next = taking.next.min(included).max(copied.unwrap_or(0));
+        if std::mem::replace(&mut taking.next, next) != next {
+            taking.parts = Parts::default();
+        }
         taking.had_whole = true;
         replication.metadata.set_incomplete(false);
         if taking.whole_of.replace(epoch) != Some(epoch) {
@@ -252,7 +268,13 @@ async fn ask_tables(
             continue;
         };
         match call_pages(&shared.peers.client, member, request(code)).await {
-            Ok(response) => found.push((table, response)),
+            Ok(Pages { first, bodies }) if bodies.len() == 1 => found.push((table, first)),
+            Ok(Pages { first, bodies }) => {
+                let joining = Arc::clone(&table);
+                let whole = tokio::task::spawn_blocking(move || joining.join_pages(&bodies));
+                let whole = whole.await.map_err(|_| AskError::Behind)??;
+                found.push((table, first.with_body(whole)));
+            }
             Err(AskError::Refused { answer, .. }) if table.is_absent(answer) => {}
             Err(error) => return Err(error),
         }
@@ -260,19 +282,24 @@ async fn ask_tables(
     Ok(found)
 }
 
-/// Like [`call`], with the bodies of all pages joined.
-async fn call_pages(peers: &Client, member: &str, question: Command) -> Result<Command, AskError> {
-    let (mut response, mut earlier) = (call(peers, member, question.clone()).await?, Vec::new());
-    while let Some(next) = response.ext.get(NEXT_PAGE_FIELD) {
-        let question = question.clone().with_ext(PAGE_FIELD, next.to_owned());
-        earlier.extend_from_slice(&response.body);
-        response = call(peers, member, question).await?;
+/// The responses to a paged request.
+struct Pages {
+    first: Command,
+    /// Of every page, the first included.
+    bodies: Vec<Bytes>,
+}
+
+async fn call_pages(peers: &Client, member: &str, question: Command) -> Result<Pages, AskError> {
+    let page = |cursor: &str| question.clone().with_ext(PAGE_FIELD, cursor.to_owned());
+    let first = call(peers, member, page(FIRST_PAGE)).await?;
+    let mut bodies = vec![first.body.clone()];
+    let mut next = first.ext.get(NEXT_PAGE_FIELD).map(page);
+    while let Some(request) = next {
+        let response = call(peers, member, request).await?;
+        next = response.ext.get(NEXT_PAGE_FIELD).map(page);
+        bodies.push(response.body);
     }
-    if earlier.is_empty() {
-        return Ok(response);
-    }
-    earlier.extend_from_slice(&response.body);
-    Ok(response.with_body(earlier))
+    Ok(Pages { first, bodies })
 }
 
 async fn call(peers: &Client, master: &str, question: Command) -> Result<Command, AskError> {
@@ -294,6 +321,22 @@ fn follow_changes(shared: &Shared, replication: &Replication) {
         && let Err(error) = take_changes(shared, &replication.metadata, &mut taking, OnDamage::Wait)
     {
         tracing::error!(%error, "cannot apply a metadata change from the master; will retry");
+    }
+}
+
+/// Returns when the tables have the changes that this replica may read.
+pub(super) async fn catch_up(shared: &Arc<Shared>, replication: &Arc<Replication>) {
+    let log = &replication.metadata;
+    let end = shared.store.max_queue_offset(&log.topic, 0).unwrap_or(0);
+    let is_current = log.taking.try_lock().is_some_and(|it| it.next >= end);
+    if is_current || shared.role.is_migrating() {
+        return;
+    }
+    let shared = Arc::clone(shared);
+    let replication = Arc::clone(replication);
+    let work = tokio::task::spawn_blocking(move || follow_changes(&shared, &replication));
+    if let Err(error) = work.await {
+        tracing::error!(%error, "cannot update the group's metadata tables");
     }
 }
 
@@ -402,6 +445,7 @@ fn take_record(
     if record.physical_offset == 0 {
         log.set_incomplete(false);
     }
+    let at = record.physical_offset.unsigned_abs();
     match (table, taking.parts.add((index, count), text)) {
         (_, None) => {}
         (SNAPSHOT_BEGIN, Some(text)) => {
@@ -409,18 +453,16 @@ fn take_record(
                 log.set_incomplete(true);
                 shared.replicated().iter().for_each(|it| it.forget());
             }
-            taking.in_snapshot = true;
+            taking.snapshot_from = Some(at);
         }
         (SNAPSHOT_END, Some(text)) => {
             serde_json::from_slice::<Queues>(&text)?.apply_deletions(shared);
-            if std::mem::take(&mut taking.in_snapshot) {
+            if let Some(from) = taking.snapshot_from.take() {
+                *log.snapshot.lock() = Some((from, at.saturating_sub(from)));
                 log.set_incomplete(false);
             }
         }
-        (_, Some(whole)) => {
-            let at = CommitLogOffset::new(record.physical_offset.unsigned_abs());
-            shared.apply_change(table, &whole, at)?;
-        }
+        (_, Some(whole)) => shared.apply_change(table, &whole, CommitLogOffset::new(at))?,
     }
     Ok(())
 }
@@ -459,7 +501,13 @@ pub(super) fn lead(
              consumers"
         );
     }
-    *log.snapshot.lock() = None;
+    // Otherwise the last snapshot still counts, and the first sends need not queue behind a new one.
+    let is_beyond_log = log.is_incomplete()
+        || replication.follows_java.load(Ordering::Acquire)
+        || shared.role.is_migrating();
+    if is_beyond_log {
+        *log.snapshot.lock() = None;
+    }
     taking.parts = Parts::default();
     taking.whole_of = None;
     drop(taking);
@@ -477,21 +525,19 @@ pub(super) fn lead(
 /// Each goes on where a master said that it ended. A Java master does not say, so also not before the
 /// group that has read most of it: new messages must not lie before anybody.
 fn begin_old_queues(shared: &Shared, old: &OldQueues) {
-    let begin = |topic: &str, queue: u32, place: i64| {
-        if let Err(error) = shared.store.begin_queue(topic, queue, place) {
+    let mut beginnings = old.not_begun(&shared.store);
+    beginnings.extend(shared.replicated().iter().flat_map(|it| it.positions()));
+    // Of two beginnings the greater one counts.
+    begin_queues(&shared.store, beginnings);
+}
+
+fn begin_queues(store: &MessageStore, beginnings: Vec<(Box<str>, u32, i64)>) {
+    for (topic, queue, place) in beginnings {
+        if let Err(error) = store.begin_queue(&topic, queue, place) {
             tracing::warn!(
-                topic, queue, place, %error,
+                %topic, queue, place, %error,
                 "cannot start a queue at the master's offset"
             );
-        }
-    };
-    for (topic, queue, place) in shared.replicated().iter().flat_map(|it| it.positions()) {
-        begin(&topic, queue, place);
-    }
-    // Of two beginnings the greater one counts.
-    for (topic, queues) in old.all() {
-        for (queue, end) in queues {
-            begin(&topic, queue, end);
         }
     }
 }

@@ -34,7 +34,7 @@
 //! Changes of topics, groups, offsets, delays and the marks of young pops are records of a system topic in the same
 //! log; replicas take them over in its order and change no table by themselves. A fence writes every checkpoint that
 //! only memory holds before it closes the log. A new master truncates nothing: it reads its log to the end, writes its
-//! epoch down, brings pops back and registers as id 0 with a version that beats every earlier master's.
+//! epoch down, begins to recover pops and registers as id 0 with a version that beats every earlier master's.
 //!
 //! **Invariant:** roles change on the replication thread alone, which also does every action of a
 //! replica and reports it before anything else happens there. The machine's lock is never held while
@@ -69,11 +69,13 @@ use std::time::Duration;
 pub(crate) use controllers::has_group_begun;
 pub(crate) use lock_log::record_locks;
 pub(crate) use membership::remembered_members;
-pub(crate) use metadata::{FOR_REPLICA_FIELD, check_tables, mark, replay, store_mark};
+pub(crate) use metadata::{
+    CHANGES_FIELD, FOR_REPLICA_FIELD, check_tables, fetch_queue_ends, mark, replay, store_mark,
+};
 pub(crate) use migration::copy_migration;
 pub(crate) use requests::{
-    LOG_MIN_FIELD, QUEUE_ENDS, epoch_cache, exchange_ha, fence, ha_status, light_page, queue_ends,
-    report_now, role_changed,
+    LOG_MIN_FIELD, epoch_cache, exchange_ha, fence, ha_status, light_page, member, report_now,
+    role_changed,
 };
 pub(crate) use safety::{recovery, restart_safety};
 pub(crate) use start::{Running, listen, open, start};

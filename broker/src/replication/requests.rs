@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use rmq_protocol::header::{NEXT_PAGE_FIELD, PAGE_FIELD};
 use rmq_protocol::{
     body::{EpochEntry, EpochEntryCache, HaRuntimeInfo},
     header::{FenceWrites, FenceWritesResponse, ReportNow},
@@ -12,13 +13,9 @@ use rmq_protocol::{
 };
 use rmq_types::{CommitLogOffset, MasterEpoch};
 
-pub(crate) use rmq_requests::peer::QUEUE_ENDS;
-
 use super::status;
 use crate::shared::{
-    Answer, Call, Failure, NEXT_PAGE_FIELD, PAGE_FIELD, Replication, RoleState, Shared,
-    change_log::{light_ends, old_queues},
-    role::Stage,
+    Answer, Call, Failure, Replication, RoleState, Shared, change_log::light_ends, role::Stage,
     success,
 };
 
@@ -31,7 +28,7 @@ pub(super) const JAVA_UNTIL_FIELD: &str = "rmqJavaUntil";
 /// In the same answer: where the master's log begins.
 pub(crate) const LOG_MIN_FIELD: &str = "rmqLogMin";
 
-pub(super) fn member(role: &RoleState) -> Result<&Arc<Replication>, Failure> {
+pub(crate) fn member(role: &RoleState) -> Result<&Arc<Replication>, Failure> {
     let none = || Failure::system("this broker is not in controller mode and has no replicas");
     role.member().ok_or_else(none)
 }
@@ -98,23 +95,6 @@ pub(crate) fn exchange_ha(shared: &Arc<Shared>, _call: &Call<'_>) -> Answer {
         .with_ext(CREDENTIALS_FIELD, "true")
         .with_ext(LOG_MIN_FIELD, store.log_bounds().min.get().to_string())
         .with_ext(JAVA_UNTIL_FIELD, java_until.to_string()))
-}
-
-/// Ours: where the queues ended before the log of a replica begins. May wait for the disk.
-pub(crate) fn queue_ends(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
-    let replication = member(&shared.role)?;
-    if !replication.is_master() && !replication.state().followed {
-        return Err(Failure::system(
-            "this broker is not master and has not compared its log with the master's",
-        ));
-    }
-    let min = call.header.ext.get(LOG_MIN_FIELD);
-    let min = min.and_then(|min| min.parse().ok());
-    let min = min.ok_or_else(|| {
-        Failure::parameter(format!("{LOG_MIN_FIELD} is missing or is not an offset"))
-    })?;
-    let ends = old_queues::ends_at(&shared.store, CommitLogOffset::new(min));
-    Ok(success().with_body(serde_json::json!(ends).to_string()))
 }
 
 /// Ours: a page of the offsets in light queues or, for a replica that says where its log begins, of the ends of the

@@ -52,6 +52,9 @@ const DIAL_MAX: Duration = Duration::from_secs(3);
 const TLS_RETRY: Duration = Duration::from_secs(1);
 /// Room that is there before a frame's length is known.
 const READ_BYTES: usize = 256 * 1024;
+/// A replica that lacks more than this of the confirmed log applies its changes as it copies them. So it joins the
+/// in-sync set with no more than this left to apply, and no send waits for it meanwhile.
+const CATCHING_UP_BYTES: u64 = 256 * 1024;
 
 /// Why a link ended.
 #[derive(Debug, thiserror::Error)]
@@ -262,6 +265,8 @@ async fn run(
         return Err(End::Other);
     }
     tracing::info!(master = %address, %epoch, tls = stream.is_encrypted(), "connected to the master");
+    let view = replication.state().view.clone();
+    let is_in_set = view.is_some_and(|view| view.set.contains(&me));
     let mut link = Link {
         shared,
         replication,
@@ -270,6 +275,8 @@ async fn run(
         java_until,
         master_min,
         is_log_empty: false,
+        // A start may have left changes to apply, but sends wait for a member of the set.
+        is_catching_up: !replication.has_caught_up() && !is_in_set,
         said: None,
     };
     let Err(end) = link.stream(stream).await;
@@ -368,6 +375,8 @@ struct Link<'a> {
     master_min: CommitLogOffset,
     /// The next bytes decide where this log begins.
     is_log_empty: bool,
+    /// The tables must catch up before the next acknowledgement.
+    is_catching_up: bool,
     /// What is to be acknowledged; only the last word counts.
     said: Option<CommitLogOffset>,
 }
@@ -407,6 +416,10 @@ impl Link<'_> {
                 }
             }
             if let Some(acked) = self.said.take() {
+                if std::mem::take(&mut self.is_catching_up) {
+                    self.show_confirmed()?;
+                    metadata::catch_up(self.shared, self.replication).await;
+                }
                 let mut out = BytesMut::new();
                 let max_offset = acked.get() as i64;
                 ReplicaFrame::Transfer { max_offset }.write(&mut out);
@@ -414,10 +427,15 @@ impl Link<'_> {
             }
             if heard {
                 // Only now: this walks records and answers readers, and senders wait for the word above.
-                let confirmed = self.machine(|replica, _| Ok(replica.confirmed()))?;
-                self.replication.show(&self.shared.store, confirmed);
+                self.show_confirmed()?;
             }
         }
+    }
+
+    fn show_confirmed(&self) -> Result<(), End> {
+        let confirmed = self.machine(|replica, _| Ok(replica.confirmed()))?;
+        self.replication.show(&self.shared.store, confirmed);
+        Ok(())
     }
 
     fn machine<T>(
@@ -516,6 +534,7 @@ impl Link<'_> {
     }
 
     fn append(&mut self, transfer: Transfer, body: &[u8]) -> Result<(), End> {
+        self.is_catching_up |= transfer.confirm > transfer.offset.advance(CATCHING_UP_BYTES);
         let next = self.machine(|replica, now| replica.transfer(now, self.id, transfer))?;
         self.perform(next, body)
     }
@@ -648,6 +667,7 @@ impl Link<'_> {
                 } => {
                     let end = store.log_bounds().end;
                     self.save_tail(to, loses_confirmed)?;
+                    *self.replication.metadata.snapshot.lock() = None;
                     if in_doubt {
                         store.set_lacking().map_err(CutError::Io)?;
                         self.replication.state().may_lack = true;

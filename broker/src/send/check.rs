@@ -73,7 +73,7 @@ pub(crate) fn topic_for_send(
     };
     let max = settings.topics_of_clients_max.get() as usize;
     if shared.tables.topics().len() >= max {
-        return Err(Failure::no_topic(topic).beyond(max));
+        return Err(Failure::no_topic(topic).beyond("autoCreateTopicMax", max));
     }
     let queues = header
         .default_topic_queue_nums

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rmq_protocol::remoting::{request_code, response_code};
 
-use super::{Row, Run, row};
+use super::{Row, Run, recovering, row};
 use crate::{
     features::Features,
     quota::{Halt, Toll},
@@ -51,6 +51,10 @@ impl<'a> Admission<'a> {
                 .refuses(row.needs)
                 .map_or(Ok(()), Err)?;
             self.granted = row.needs;
+        }
+        if recovering::needs_pops(code) && self.features.pops.recovery.is_running() {
+            recovering::hold(self.features, call, self.fast)?;
+            return Err(Halt::Held);
         }
         if let (Some(toll), Run::Send | Run::Reply) = (&mut self.toll, row.run) {
             toll.pay(call, self.features)?;

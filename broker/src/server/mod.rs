@@ -8,6 +8,7 @@
 //! client id and what a client may receive.
 
 mod admit;
+mod recovering;
 mod route;
 mod rule;
 mod table;

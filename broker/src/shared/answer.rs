@@ -106,9 +106,9 @@ impl Failure {
 
     /// Says why something missing is not made: clients must not fill the tables.
     #[must_use]
-    pub(crate) fn beyond(self, max: usize) -> Self {
+    pub(crate) fn beyond(self, key: &str, max: usize) -> Self {
         let remark = format!(
-            "{} The limit of {max} for automatic creation is reached; create it with an admin tool",
+            "{} The limit of {max} for automatic creation is reached ({key}); create it with an admin tool",
             self.remark
         );
         Self { remark, ..self }

@@ -88,7 +88,7 @@ pub(crate) use new_messages::{NewMessage, NewMessages};
 pub(crate) use optional_table::OptionalTable;
 pub(crate) use own_fields::OwnFields;
 pub(crate) use registrar::Registrar;
-pub(crate) use replicated::{FileState, NEXT_PAGE_FIELD, PAGE_FIELD, ReplicatedTable};
+pub(crate) use replicated::{FileState, ReplicatedTable};
 pub(crate) use request::{Call, KeptCall};
 pub(crate) use role::{Needs, Replication, RoleState};
 pub(crate) use scheduler::Scheduler;
@@ -321,7 +321,7 @@ impl Shared {
         }
         let max = settings.groups_of_clients_max.get() as usize;
         if self.tables.groups().len() >= max && !own {
-            return Err(Failure::no_group(group).beyond(max));
+            return Err(Failure::no_group(group).beyond("autoCreateSubscriptionGroupMax", max));
         }
         self.role.check_leads()?;
         self.role.check_tables_complete()?;

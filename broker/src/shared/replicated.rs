@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** replication knows a table only through this trait, and older replicas skip unknown tables.
 
+use bytes::Bytes;
 use rmq_types::{CommitLogOffset, MasterEpoch};
 
 use super::{Stamp, Subsystem};
@@ -9,10 +10,6 @@ use crate::{
     files::PersistError,
     metadata::{Changes, TakeOverError},
 };
-
-/// In a response: the value of [`PAGE_FIELD`] with which the request is to be repeated.
-pub(crate) const NEXT_PAGE_FIELD: &str = "rmqNextPage";
-pub(crate) const PAGE_FIELD: &str = "rmqPage";
 
 /// A table that every member of a group holds. [`Subsystem::checkpoint`] writes its file.
 pub(crate) trait ReplicatedTable: Subsystem {
@@ -39,10 +36,14 @@ pub(crate) trait ReplicatedTable: Subsystem {
         self.restore(whole)
     }
 
-    /// The request to which a member responds with the whole table. A response that has [`NEXT_PAGE_FIELD`] is only
-    /// a part, and the bodies of all parts are joined.
+    /// The request to which a member responds with the whole table, in one page or several.
     fn request_code(&self) -> Option<i32> {
         None
+    }
+
+    /// Makes one response of several pages. It has the version of the first, because later changes may be missing.
+    fn join_pages(&self, pages: &[Bytes]) -> Result<Vec<u8>, TakeOverError> {
+        Ok(pages.concat())
     }
 
     /// Whether a member that refuses that request with this code merely has no such table.

@@ -239,6 +239,7 @@ async fn clients_fill_neither_the_table_of_topics_nor_that_of_groups() {
         response_code::TOPIC_NOT_EXIST,
         "automatic creation",
     );
+    refused(&answer, response_code::TOPIC_NOT_EXIST, topics);
     broker.topic("second", 1).await;
     broker.send("second", "x").await;
     room_for_one(
@@ -250,6 +251,7 @@ async fn clients_fill_neither_the_table_of_topics_nor_that_of_groups() {
     let pull = async |group| broker.pull(group, ("first", 0), 0).await.answer;
     ok(pull("g1").await);
     refused(&pull("g2").await, 26, "automatic creation");
+    refused(&pull("g2").await, 26, groups);
     broker.group("g2").await;
     ok(pull("g2").await);
     // A retry topic comes with its group, never by itself.

@@ -233,6 +233,7 @@ fn hide(core: &Core, end: u64) {
     let appender = core.appender.lock();
     let mut held = core.held.lock();
     held.upto = held.upto.min(end);
+    held.lifted_at = None;
     if core.bound.load(Ordering::Relaxed) != UNBOUND {
         core.bound.fetch_min(end, Ordering::AcqRel);
     }

@@ -38,6 +38,8 @@ const JUMP_MAX: u64 = 64 * 1024 * 1024;
 pub(crate) struct Held {
     pub(crate) upto: u64,
     pub(crate) until: u64,
+    /// `upto` when the last bound was lifted. A new master sets its own bound there.
+    pub(crate) lifted_at: Option<u64>,
 }
 
 /// Arrivals with their queues, in the order of the log.
@@ -79,7 +81,9 @@ pub(crate) fn bound(core: &Core, to: Option<u64>) {
         let appender = core.appender.lock();
         if core.bound.load(Ordering::Relaxed) != UNBOUND {
             core.bound.store(UNBOUND, Ordering::Release);
-            core.held.lock().until = appender.at();
+            let mut held = core.held.lock();
+            held.until = appender.at();
+            held.lifted_at = Some(held.upto);
         }
         drop(appender);
         release(core);
@@ -97,9 +101,13 @@ pub(crate) fn bound(core: &Core, to: Option<u64>) {
 }
 
 fn begin(core: &Core, to: u64) {
-    let known = match cut::boundary(core, to.min(core.end())) {
-        Ok(boundary) => boundary.at,
-        Err(error) => {
+    let end = core.end();
+    // The search visits every queue, while sends wait for a promotion.
+    let is_boundary = to >= end || core.held.lock().lifted_at == Some(to);
+    let known = match (!is_boundary).then(|| cut::boundary(core, to)) {
+        None => to.min(end),
+        Some(Ok(boundary)) => boundary.at,
+        Some(Err(error)) => {
             // Without the nearest record, arrivals are told from the beginning of its file on.
             tracing::warn!(%error, "cannot read a consume queue");
             core.chain.find(to).map_or(0, |segment| segment.base)

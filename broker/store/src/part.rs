@@ -246,7 +246,13 @@ impl Taking<'_> {
             dirty
         } else {
             // The queue begins here, or begins anew after its topic was deleted: rare, and as in recovery.
-            let replayed = table.with_io(|| queue.replay(&table.files, index, unit, true));
+            let replayed = table.with_io(|| {
+                // A record counts over the place at which its empty queue was told to begin.
+                if queue.last_offset().is_none() && index < queue.next() {
+                    queue.restart(&table.files, index)?;
+                }
+                queue.replay(&table.files, index, unit, true)
+            });
             replayed.map_err(|error| {
                 // The record is in the log: only recovery can give it its entry now.
                 let reason = format!("cannot start a consume queue: {error}");

@@ -276,6 +276,11 @@ impl MessageStore {
         Some(AnyQueue::get(self.core(), topic, queue_id)?.next() as i64)
     }
 
+    /// The same of all queues of an ordinary topic, by number. A queue without messages has 0 or no element.
+    pub fn next_queue_offsets(&self, topic: &str) -> Vec<i64> {
+        self.core().table.ends(topic)
+    }
+
     /// Index for a time; `None` if there is no such queue.
     pub fn offset_by_time(
         &self,

@@ -5,20 +5,21 @@
 //! operator, `up`, the CLI and the console.
 //!
 //! **Invariant:** places are counted in the order in which a message moves through them, so one that moves meanwhile
-//! counts twice rather than not at all.
+//! counts twice rather than not at all. Pages keep that order, and the caller adds them up.
 
 mod queues;
 
 use std::sync::Arc;
 
 use rmq_protocol::{
-    body::{HoldingKind, OtherReaders},
+    body::{DelayOffsets, HoldingKind, OtherReaders},
     header::GetHoldings,
 };
 
+use super::page::Pager;
 use crate::{
     features::Features,
-    shared::{Answer, Call, Failure, Needs, Tally, success},
+    shared::{Answer, Call, Failure, Needs, Tally},
 };
 use queues::Stage;
 
@@ -49,7 +50,12 @@ pub(crate) fn list(features: &Arc<Features>, call: &Call<'_>) -> Answer {
         header.topic.as_deref().filter(|it| !it.is_empty()),
         from..below,
     );
-    count(features, &others, &mut tally);
+    // A cursor names a topic, which the right to one group or topic does not cover.
+    let mut pager = match (tally.topic, group) {
+        (None, None) => Pager::of(call)?,
+        _ => Pager::default(),
+    };
+    count(features, &others, &mut pager, &mut tally)?;
     role.check_role(Needs::Progress)?;
     let mut holdings = tally.finish();
     if group.is_some() {
@@ -58,10 +64,15 @@ pub(crate) fn list(features: &Arc<Features>, call: &Call<'_>) -> Answer {
             .retain(|it| it.messages.is_none() || it.group.as_deref() == group);
         holdings.newest_at = None;
     }
-    Ok(success().with_body(holdings.to_json()))
+    Ok(pager.finish().with_body(holdings.to_json()))
 }
 
-fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
+fn count(
+    features: &Features,
+    others: &OtherReaders,
+    pager: &mut Pager,
+    tally: &mut Tally<'_>,
+) -> Result<(), Failure> {
     // Without `..`, so that a new feature does not compile until it says here what it holds.
     let Features {
         shared,
@@ -101,19 +112,27 @@ fn count(features: &Features, others: &OtherReaders, tally: &mut Tally<'_>) {
     }
     if !tally.is_of_whole_topics() {
         for stage in [Stage::Sent, Stage::Retried, Stage::Dead] {
-            queues::add(features, stage, others, tally);
+            queues::add(features, stage, others, pager, tally);
         }
-        return;
+        return Ok(());
     }
-    archive.add_holdings(tally);
     // A retry goes from its queue back into a delay level, so those are read from before to after the queues.
-    let delivered = delays.table.snapshot();
-    transactions.add_holdings(tally);
-    timers.add_holdings(tally);
-    queues::add(features, Stage::Sent, others, tally);
-    lite.add_holdings(tally);
-    pops.add_light_holdings(tally);
-    queues::add(features, Stage::Retried, others, tally);
-    delays.add_holdings(&delivered, tally);
-    queues::add(features, Stage::Dead, others, tally);
+    let delivered = pager.carried(|| serde_json::json!(delays.table.snapshot()).to_string());
+    let delivered = DelayOffsets::from_json(delivered.as_bytes())?;
+    if pager.begin_part().is_some() {
+        archive.add_holdings(tally);
+        transactions.add_holdings(tally);
+        timers.add_holdings(tally);
+    }
+    queues::add(features, Stage::Sent, others, pager, tally);
+    if pager.begin_part().is_some() {
+        lite.add_holdings(tally);
+        pops.add_light_holdings(tally);
+    }
+    queues::add(features, Stage::Retried, others, pager, tally);
+    if pager.begin_part().is_some() {
+        delays.add_holdings(&delivered, tally);
+    }
+    queues::add(features, Stage::Dead, others, pager, tally);
+    Ok(())
 }

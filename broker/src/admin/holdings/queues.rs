@@ -5,6 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
+    sync::Arc,
 };
 
 use rmq_protocol::{
@@ -17,7 +18,10 @@ use rmq_types::{
 };
 
 use crate::{
-    admin::is_system_topic,
+    admin::{
+        is_system_topic,
+        page::{Pager, rows_for},
+    },
     features::Features,
     shared::{Queues, Shared, Tables, Tally, retention::log_millis},
 };
@@ -43,21 +47,33 @@ impl Stage {
 }
 
 /// A stored topic, as far as a list is about it.
-struct Counted<'a> {
-    config: &'a TopicConfig,
+struct Counted {
+    config: Arc<TopicConfig>,
     /// Each group, with the topic under which its messages are listed.
     readers: Vec<(String, String)>,
     queues: BTreeSet<u32>,
 }
 
 /// Waits briefly for the archive. Until that responds, a queue counts from the lowest start that it may have.
-pub(super) fn add(features: &Features, stage: Stage, others: &OtherReaders, tally: &mut Tally<'_>) {
+pub(super) fn add(
+    features: &Features,
+    stage: Stage,
+    others: &OtherReaders,
+    pager: &mut Pager,
+    tally: &mut Tally<'_>,
+) {
     let shared = &features.shared;
-    let (_, configs) = shared.tables.topics().snapshot();
-    let topics: Vec<_> = (configs.iter())
-        .filter(|it| Stage::of(&it.topic_name) == stage)
-        .filter_map(|it| Counted::of(shared, it, others, tally))
-        .collect();
+    let mut topics = Vec::new();
+    pager.each(shared.tables.topics(), |config| {
+        if Stage::of(&config.topic_name) == stage
+            && let Some(topic) = Counted::of(shared, config, others, tally)
+        {
+            let rows = (1 + topic.readers.len()) * rows_for(config.read_queue_nums);
+            topics.push(topic);
+            return rows;
+        }
+        0
+    });
     let (starts, is_exact) = shared.estimate(|queues| {
         let starts: Vec<_> = topics.iter().map(|it| it.starts(queues)).collect();
         (starts, queues.is_answered())
@@ -76,7 +92,7 @@ pub(in crate::admin) fn hidden(features: &Features) -> Vec<(String, u64)> {
     if !shared.role.leads() {
         return Vec::new();
     }
-    let count = |config: &TopicConfig| {
+    let count = |config: &Arc<TopicConfig>| {
         let (name, first) = (&config.topic_name, config.read_queue_nums.unsigned_abs());
         shared
             .store
@@ -91,7 +107,7 @@ pub(in crate::admin) fn hidden(features: &Features) -> Vec<(String, u64)> {
         Some((name.clone(), needed.filter_map(|it| it.messages).max()?))
     };
     let (_, configs) = shared.tables.topics().snapshot();
-    configs.iter().filter_map(|it| count(it)).collect()
+    configs.iter().filter_map(count).collect()
 }
 
 /// The groups that a retry topic may belong to, each with the topic that it pops, or else the retry topic itself.
@@ -114,10 +130,10 @@ fn retrying(tables: &Tables, stored: &str, tally: &Tally<'_>) -> Vec<(String, St
     all
 }
 
-impl<'a> Counted<'a> {
+impl Counted {
     fn of(
         shared: &Shared,
-        config: &'a TopicConfig,
+        config: &Arc<TopicConfig>,
         others: &OtherReaders,
         tally: &Tally<'_>,
     ) -> Option<Self> {
@@ -145,7 +161,7 @@ impl<'a> Counted<'a> {
         let ids = (0..stated.unsigned_abs()).chain(shared.store.queues(name));
         let queues = ids.filter(|id| tally.queues.contains(id)).collect();
         Some(Self {
-            config,
+            config: Arc::clone(config),
             readers,
             queues,
         })

@@ -58,10 +58,11 @@ pub(super) fn newer_offsets(
 }
 
 impl OffsetTable {
-    /// Writes Java's file, if there are light offsets or the folder has one. That takes as long as the table is, so
-    /// only an orderly stop and a restore do it.
+    /// Writes Java's ordinary file, and this one if there are light offsets or the folder has one. That takes as long
+    /// as the table is, so only an orderly stop and a restore do it.
     pub(crate) fn export_for_java(&self) -> Result<(), PersistError> {
-        let path = self.path.lock().with_file_name(FILE);
+        self.flush_whole()?;
+        let path = self.file.lock().path.with_file_name(FILE);
         if self.light.len() == 0 && !path.exists() {
             return Ok(());
         }
@@ -74,7 +75,7 @@ impl OffsetTable {
             mut offset_table,
             reset_offset_table,
             ..
-        } = self.snapshot();
+        } = self.lock().whole();
         for (key, resets) in reset_offset_table {
             offset_table.entry(key).or_default().extend(resets);
         }

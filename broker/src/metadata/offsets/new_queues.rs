@@ -1,7 +1,5 @@
 //! The offsets with which groups begin new queues.
 
-use rmq_types::Timestamp;
-
 use super::OffsetTable;
 
 /// Has an offset in each new queue until the other broker groups have named the topic's readers. As a row of the
@@ -42,18 +40,6 @@ impl OffsetTable {
         self.lock().has_new_start
     }
 
-    /// Writes the file if it lacks a group's first offset in a queue. A crash that takes a later offset only repeats
-    /// messages, but without any the group would begin at the queue's end.
-    pub(crate) fn save_starts(&self, now: Timestamp) {
-        let is_due = {
-            let _no_write_is_under_way = self.path.lock();
-            self.has_new_start()
-        };
-        if is_due && let Err(error) = self.flush(now) {
-            tracing::warn!(%error, "cannot save where a consumer group begins; will retry");
-        }
-    }
-
     /// Removes [`UNKNOWN_READERS`] from a topic.
     pub(crate) fn note_readers_known(&self, topic: &str) {
         let mut state = self.lock();
@@ -63,6 +49,7 @@ impl OffsetTable {
             if groups.is_empty() {
                 state.topics.remove(topic);
             }
+            state.by_group.remove(topic, UNKNOWN_READERS);
             state.note(topic, UNKNOWN_READERS);
             state.step();
         }

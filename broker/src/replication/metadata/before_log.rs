@@ -12,20 +12,21 @@ use std::{
 use bytes::Bytes;
 use rmq_net::Client;
 use rmq_protocol::remoting::{Command, response_code};
-use rmq_requests::peer::LIGHT_PAGE;
+use rmq_requests::peer::{LIGHT_PAGE, QUEUE_ENDS};
 use rmq_store::MessageStore;
 use rmq_types::CommitLogOffset;
 
-use super::{ASK_AGAIN, AskError, call, call_pages, take_whole};
+use super::{ASK_AGAIN, AskError, begin_queues, call_pages, take_whole};
 use crate::{
     files::PersistError,
-    replication::requests::{LOG_MIN_FIELD, QUEUE_ENDS},
+    replication::requests::LOG_MIN_FIELD,
     shared::{
         Replication, Shared,
         change_log::{
             light_ends,
             old_queues::{Ends, OldQueues},
         },
+        role::Stage,
     },
 };
 
@@ -44,6 +45,8 @@ impl OldEnds {
         old_queues: &OldQueues,
     ) -> Result<(), AskError> {
         old_queues.take_over(store, self.queues)?;
+        // Now, because at a promotion sends would wait for it.
+        begin_queues(store, old_queues.not_begun(store));
         light_ends::take_over(store, &self.light_pages)?;
         if !self.light_pages.is_empty() && !old_queues.is_complete() {
             store.checkpoint().map_err(|source| PersistError {
@@ -60,13 +63,18 @@ fn request(code: i32, log_start: CommitLogOffset) -> Command {
     Command::request(code).with_ext(LOG_MIN_FIELD, log_start.get().to_string())
 }
 
-async fn fetch_queues(
+/// Where the queues of another member ended at a log offset.
+pub(crate) async fn fetch_queue_ends(
     peers: &Client,
     master: &str,
     log_start: CommitLogOffset,
 ) -> Result<Ends, AskError> {
-    let response = call(peers, master, request(QUEUE_ENDS, log_start)).await?;
-    Ok(serde_json::from_slice(&response.body)?)
+    let pages = call_pages(peers, master, request(QUEUE_ENDS, log_start)).await?;
+    let mut ends = Ends::new();
+    for body in pages.bodies {
+        ends.extend(serde_json::from_slice::<Ends>(&body)?);
+    }
+    Ok(ends)
 }
 
 async fn fetch_light_pages(
@@ -79,7 +87,7 @@ async fn fetch_light_pages(
             answer: response_code::REQUEST_CODE_NOT_SUPPORTED,
             ..
         }) => Ok(Bytes::new()),
-        response => Ok(response?.body),
+        pages => Ok(pages?.bodies.concat().into()),
     }
 }
 
@@ -105,7 +113,7 @@ pub(in crate::replication) async fn prepare_to_follow(
         tracing::debug!(master, %error, "cannot copy the master's metadata tables");
     }
     let peers = &shared.peers.client;
-    let queues = fetch_queues(peers, master, log_start).await?;
+    let queues = fetch_queue_ends(peers, master, log_start).await?;
     // There may be millions of light queues, and sends may wait for this replica. Their ends are kept or lost together.
     let light_pages = if !is_log_empty && light_ends::has_any(&shared.store, log_start) {
         Bytes::new()
@@ -118,7 +126,7 @@ pub(in crate::replication) async fn prepare_to_follow(
     }))
 }
 
-/// Asks each master once, which covers a log that began under a Java master or during a migration.
+/// Asks each master once in a group that has migrated, where [`prepare_to_follow`] may have left the ends out.
 pub(super) async fn take_ends(
     shared: &Arc<Shared>,
     replication: &Arc<Replication>,
@@ -126,7 +134,9 @@ pub(super) async fn take_ends(
     let log_start = shared.store.log_bounds().min;
     let epoch = replication.epoch();
     let follows_java = replication.follows_java.load(Ordering::Acquire);
-    let wanted = log_start.get() > 0 && !follows_java && replication.hears_master();
+    let has_migration = shared.role.migration().stage() != Stage::None;
+    let wanted =
+        has_migration && log_start.get() > 0 && !follows_java && replication.hears_master();
     let Some(master) = replication.master_address().filter(|_| wanted) else {
         return Ok(());
     };
@@ -141,7 +151,7 @@ pub(super) async fn take_ends(
         taking.ends_asked_at = Some(Instant::now());
     }
     let ends = OldEnds {
-        queues: fetch_queues(&shared.peers.client, &master, log_start).await?,
+        queues: fetch_queue_ends(&shared.peers.client, &master, log_start).await?,
         light_pages: fetch_light_pages(&shared.peers.client, &master, log_start).await?,
     };
     let shared = Arc::clone(shared);

@@ -67,7 +67,7 @@ impl Taking {
     /// Records were skipped: the tables lack them, and a snapshot that had begun is broken.
     pub(super) fn missed(&mut self, log: &ChangeLog) {
         self.whole_of = None;
-        self.in_snapshot = false;
+        self.snapshot_from = None;
         log.set_incomplete(true);
     }
 }

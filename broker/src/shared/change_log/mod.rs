@@ -57,7 +57,7 @@ pub(crate) struct ChangeLog {
     /// The tables are known to lack changes.
     pub(crate) incomplete: AtomicBool,
     ahead: AtomicBool,
-    /// Offset and bytes of the last snapshot that this master wrote.
+    /// Offset and bytes of the last snapshot that this broker wrote or applied.
     pub(crate) snapshot: Mutex<Option<(u64, u64)>>,
     /// One thread passes changes on at a time, so that they keep their order.
     pub(crate) passing: Mutex<()>,
@@ -80,8 +80,8 @@ pub(crate) struct Taking {
     pub(crate) ends_asked_at: Option<Instant>,
     /// A master's whole tables were taken since the start: what lies before the log is in them.
     pub(crate) had_whole: bool,
-    /// Every record since the beginning of a snapshot was taken.
-    pub(crate) in_snapshot: bool,
+    /// The log offset at which a snapshot began, if every record since was taken.
+    pub(crate) snapshot_from: Option<u64>,
 }
 
 /// The first parts of a change.

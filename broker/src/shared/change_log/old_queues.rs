@@ -37,13 +37,23 @@ pub(crate) struct OldQueues {
 pub(crate) fn ends_at(store: &MessageStore, at: CommitLogOffset) -> Ends {
     let mut ends = Ends::new();
     for topic in store.topics_on_disk() {
-        let queues = store.queues(&topic).into_iter();
-        let queues = queues.filter_map(|id| Some((id, store.queue_end_at(&topic, id, at)?)));
-        let queues = queues.collect();
-        ends.insert(topic, queues);
+        let queues = ends_of(store, &topic, at);
+        if !queues.is_empty() {
+            ends.insert(topic, queues);
+        }
     }
-    retain(&mut ends, |_, _, end| end > 0);
     ends
+}
+
+/// The same for one topic.
+pub(crate) fn ends_of(
+    store: &MessageStore,
+    topic: &str,
+    at: CommitLogOffset,
+) -> BTreeMap<u32, i64> {
+    let queues = store.queues(topic).into_iter();
+    let ends = queues.filter_map(|id| Some((id, store.queue_end_at(topic, id, at)?)));
+    ends.filter(|(_, end)| *end > 0).collect()
 }
 
 fn retain(ends: &mut Ends, keep: impl Fn(&str, u32, i64) -> bool) {
@@ -87,6 +97,19 @@ impl OldQueues {
     /// All of them.
     pub(crate) fn all(&self) -> Ends {
         self.ends.lock().clone()
+    }
+
+    /// The topic, queue and end of those that the store has not reached.
+    pub(crate) fn not_begun(&self, store: &MessageStore) -> Vec<(Box<str>, u32, i64)> {
+        let mut found = Vec::new();
+        for (topic, queues) in self.ends.lock().iter() {
+            let next = store.next_queue_offsets(topic);
+            let short = queues
+                .iter()
+                .filter(|(id, end)| next.get(**id as usize) < Some(*end));
+            found.extend(short.map(|(id, end)| (topic.as_str().into(), *id, *end)));
+        }
+        found
     }
 
     /// Takes what a master told, as far as the store does not know it.

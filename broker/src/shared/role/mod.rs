@@ -126,6 +126,8 @@ pub(crate) struct Replication {
     lease_until: AtomicU64,
     /// The log is closed to writers until a fence is over.
     fenced: AtomicBool,
+    /// Held while a fence writes what only memory holds, so that a second fence does not close the log under it.
+    fencing: Mutex<()>,
     /// What enough members hold, or what a master said so of.
     acknowledged: AtomicU64,
     /// Up to where answers and reads were let go.
@@ -224,6 +226,7 @@ impl Replication {
             writes_until: AtomicU64::new(0),
             lease_until: AtomicU64::new(0),
             fenced: AtomicBool::new(false),
+            fencing: Mutex::default(),
             acknowledged: AtomicU64::new(confirmed.get()),
             released: AtomicU64::new(0),
             waits: AtomicBool::new(true),

@@ -68,6 +68,7 @@ impl Replication {
         let fence = || self.with_master(|master, now| master.fence(now, operation, epoch, millis));
         let fenced = shared.role.gate().between_requests(fence)?;
         if fenced.is_ok() && millis > 0 {
+            let one_at_a_time = self.fencing.lock();
             // No pop, ack or commit is taken any more; those that were answered go to the next master.
             if !self.fenced.load(Ordering::Acquire) {
                 shared.each_subsystem(|it| it.fence());
@@ -76,6 +77,7 @@ impl Replication {
             // Whoever was let in before has appended when this returns; only then may heartbeats say
             // that nothing is taken any more.
             shared.store.take_appends(false);
+            drop(one_at_a_time);
             self.advance(shared);
             self.grown.notify_waiters();
             // Sends that still waited for a replica at the election would be refused.

@@ -6,6 +6,7 @@ mod light;
 mod matrix;
 mod modes;
 mod names;
+mod pages;
 mod quotas;
 mod teams;
 mod users;

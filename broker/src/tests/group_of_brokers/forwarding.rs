@@ -98,7 +98,7 @@ async fn holds_requests(group: &Group, broker: usize) {
     eventually("requests are held", async || pending() > 0).await;
 }
 
-async fn fence(master: &TestBroker, millis: i64) {
+pub(super) async fn fence(master: &TestBroker, millis: i64) {
     let fence = Command::request(FENCE_WRITES).with_header(&FenceWrites {
         operation: "test".into(),
         master_epoch: 1,
@@ -259,6 +259,34 @@ async fn requests_beyond_the_byte_limit_are_refused_as_busy_and_the_others_are_k
     fence(broker, 0).await;
     ok(held.await.unwrap());
     assert_eq!(requests(broker, "rejected"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn waiting_pulls_all_leave_a_former_master_and_take_no_room_from_sends() {
+    const PULLS: usize = 2 * crate::pull::RELEASE_MAX + 1;
+    let (group, first) = running(2, &format!("{FORWARDS}forwardBytesMax=20000\n")).await;
+    let (_client, conn) = connect(&group.brokers[first]).await;
+    let pull = Command::request(code::PULL_MESSAGE).with_header(&PullMessage {
+        sys_flag: PULL_COMMIT_OFFSET | PULL_SUBSCRIPTION | PULL_SUSPEND,
+        suspend_timeout_millis: 300_000,
+        ..pull_header("G", ("T", 0), 0)
+    });
+    let wait_at = async |master: usize| {
+        let calls = (0..PULLS).map(|_| conn.start_call(pull.clone(), WITHIN).unwrap());
+        let calls: JoinSet<_> = calls.map(|call| async { call.await.unwrap() }).collect();
+        let pulls = &group.brokers[master].features().pulls;
+        eventually("all pulls wait", async || pulls.waiting() == PULLS).await;
+        calls
+    };
+    let released = wait_at(first).await;
+    let second = switch_over(&group, first).await;
+    for response in released.join_all().await {
+        assert_eq!(response.code, response_code::PULL_NOT_FOUND);
+    }
+    let forwarded = wait_at(second).await;
+    ok(conn.call(send(0), WITHIN).await.unwrap());
+    all_succeed(forwarded).await;
+    assert_eq!(requests(&group.brokers[first], "rejected"), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -8,6 +8,7 @@ mod evidence;
 mod failover;
 mod forwarding;
 mod holdings;
+mod large;
 mod late_replica;
 mod light;
 mod lite;

@@ -19,7 +19,10 @@ use std::{
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 
-use super::unit::{UNIT, Unit};
+use super::{
+    start::Block,
+    unit::{UNIT, Unit},
+};
 use crate::upkeep::SYNC_FILES_MAX;
 
 /// Most queue files kept open for readers.
@@ -198,6 +201,26 @@ impl Files {
         Ok(bytes
             .and_then(|bytes| Unit::decode(&bytes))
             .filter(Unit::is_written))
+    }
+
+    /// The entries of `around` that lie in the same file as `index`, from one read.
+    pub(super) fn block(
+        &self,
+        name: QueueName<'_>,
+        index: u64,
+        around: Range<u64>,
+    ) -> io::Result<Block> {
+        let file_start = index - index % self.file_units;
+        let first = around.start.max(file_start);
+        let end = around.end.min(file_start + self.file_units);
+        let mut bytes = vec![0; (end - first) as usize * UNIT];
+        let length = match self.reader(name, file_start * UNIT as u64)? {
+            Some(file) => read_up_to(&file, &mut bytes, (first - file_start) * UNIT as u64)?,
+            None => 0,
+        };
+        let decode = |bytes| Unit::decode(bytes).filter(Unit::is_written);
+        let units = bytes[..length].chunks_exact(UNIT).map(decode).collect();
+        Ok(Block { first, units })
     }
 
     /// The 20 bytes at an index; `None` if the file is missing or ends before them.

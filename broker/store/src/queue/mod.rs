@@ -6,6 +6,7 @@
 
 pub(crate) mod files;
 pub(crate) mod load;
+mod start;
 pub(crate) mod table;
 mod tail;
 pub(crate) mod unit;
@@ -14,14 +15,12 @@ use std::{fs::File, io, ops::Range, sync::Arc};
 
 use files::{Files, QueueName};
 use parking_lot::{Mutex, MutexGuard};
+use start::Block;
 use tail::Tail;
 use unit::{UNIT, Unit};
 
 /// Missing entries that recovery replaces by blanks; a larger jump is a damaged record.
 const BLANKS_MAX: u64 = 1_000_000;
-
-/// Blanks in a row that are looked past for the entry before them.
-const BLANK_RUN_MAX: u64 = 256;
 
 /// A consume queue.
 #[derive(Debug)]
@@ -261,47 +260,31 @@ impl Queue {
         files.unit(self.name(), index)
     }
 
+    /// The entry at `index`, with those of `around` that lie in the same file.
+    fn block(&self, files: &Files, index: u64, around: Range<u64>) -> io::Result<Block> {
+        let tail_base = self.state.lock().tail_base;
+        if index < tail_base {
+            return files.block(self.name(), index, around.start..around.end.min(tail_base));
+        }
+        Ok(Block {
+            first: index,
+            units: vec![self.unit(files, index)?],
+        })
+    }
+
     /// Index of the first entry whose record is still in a log that starts at `log_min`.
     pub(crate) fn min(&self, files: &Files, log_min: u64) -> io::Result<u64> {
-        let (mut low, mut high) = {
+        let entries = {
             let state = self.state.lock();
             if state.min_for == Some(log_min) || state.min >= state.next {
                 return Ok(state.min);
             }
-            (state.min, state.next)
+            state.min..state.next
         };
-        let first = low;
-        let there = |index| -> io::Result<bool> {
-            // A blank for a lost message counts as the entry before it does.
-            for index in (first.max(u64::saturating_sub(index, BLANK_RUN_MAX))..=index).rev() {
-                match self.unit(files, index)? {
-                    Some(unit) if unit.is_blank() => {}
-                    // A missing entry is rebuilt when it is read; it must not hide those before it.
-                    unit => return Ok(unit.is_none_or(|unit| unit.offset >= log_min)),
-                }
-            }
-            Ok(false)
-        };
-        if there(low)? {
-            high = low;
-        }
-        loop {
-            while low < high {
-                let middle = low + (high - low) / 2;
-                if there(middle)? {
-                    high = middle;
-                } else {
-                    low = middle + 1;
-                }
-            }
-            // An entry with a damaged offset looks expired, and must not hide those before it.
-            if low < first + 2 || !there(low - 2)? {
-                break;
-            }
-            (low, high) = (first, low - 2);
-        }
+        let read = |index, around| self.block(files, index, around);
+        let first = start::first_retained(entries, log_min, read)?;
         let mut state = self.state.lock();
-        state.min = state.min.max(low.min(state.next));
+        state.min = state.min.max(first.min(state.next));
         state.min_for = Some(log_min);
         Ok(state.min)
     }

@@ -123,6 +123,14 @@ impl Table {
             .unwrap_or_default()
     }
 
+    /// The index behind the last entry of each queue of a topic, by number.
+    pub(crate) fn ends(&self, topic: &str) -> Vec<i64> {
+        let topics = self.topics.read();
+        let queues = topics.get(topic).map_or(&[][..], |it| &it.queues);
+        let end = |queue: &Option<Arc<Queue>>| queue.as_ref().map_or(0, |it| it.next() as i64);
+        queues.iter().map(end).collect()
+    }
+
     /// Topics that have a queue.
     pub(crate) fn topics(&self) -> Vec<Arc<str>> {
         self.topics.read().keys().cloned().collect()

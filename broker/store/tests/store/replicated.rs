@@ -720,6 +720,17 @@ fn a_queue_without_messages_goes_on_where_it_is_told_to_and_no_other_one_moves()
 }
 
 #[test]
+fn a_copied_record_counts_over_the_place_at_which_its_queue_was_told_to_begin() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [master, replica] = dirs.each_ref().map(|dir| open(dir.path()).0);
+    master.begin_queue("T", 0, 5).unwrap();
+    replica.begin_queue("T", 0, 7).unwrap();
+    put(&master, "T", 0, b"5");
+    stream(&master, &replica, || 1000);
+    assert_eq!(replica.next_queue_offsets("T"), [6]);
+}
+
+#[test]
 fn a_deletion_that_is_followed_late_takes_the_old_messages_only_and_outlives_a_crash() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [master, replica] = dirs.each_ref().map(|dir| open(dir.path()).0);

@@ -5,6 +5,7 @@ mod holdings;
 mod limits;
 mod lite;
 mod manifests;
+mod pages;
 mod recovery;
 mod scaling;
 mod security;

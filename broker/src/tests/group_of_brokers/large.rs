@@ -1,0 +1,203 @@
+//! What a change of master does not wait for, however large or old the group is.
+
+use futures::future::join_all;
+use rmq_protocol::remoting::{request_code as code, response_code};
+use rmq_testing::eventually;
+use rmq_types::pop::revive_topic;
+
+use super::{
+    super::{
+        TestBroker, ok,
+        pop_client::{ASK, Ask, GROUP, Message, TOPIC},
+        refused,
+    },
+    Group,
+    forwarding::fence,
+    pop_handover::switch_over,
+};
+use crate::{
+    pop::recovery::{SLICE, go_on},
+    shared::{Subsystem as _, change_log},
+};
+
+const LINES: &str = "forwardHoldMillis=60000\npopCkStayBufferTime=100\n";
+
+/// Two members, of which the first is master.
+async fn pair() -> Group {
+    let mut group = Group::start(1, LINES, &[]).await;
+    group.in_sync(0).await;
+    group.join(LINES).await;
+    assert_eq!(group.in_sync(1).await, 0);
+    group
+}
+
+/// More pops than a promotion recovers before it takes sends.
+async fn pop_many(master: &TestBroker) -> Vec<Message> {
+    master.topic(TOPIC, 1).await;
+    master.group(GROUP).await;
+    for response in join_all((0..=SLICE).map(|_| master.send(TOPIC, "old"))).await {
+        ok(response);
+    }
+    let mut popped = Vec::new();
+    while popped.len() <= SLICE {
+        popped.extend(master.pop_waiting(&Ask { max: 1, ..ASK }).await.messages);
+    }
+    popped
+}
+
+fn revive_records(broker: &TestBroker) -> usize {
+    let ends = broker.shared().store.next_queue_offsets(&revive_topic("c"));
+    ends.iter().sum::<i64>() as usize
+}
+
+/// The second member has become master, and its recovery advances only in [`finish_recovery`].
+async fn recovering() -> (Group, Vec<Message>) {
+    let group = pair().await;
+    let popped = pop_many(&group.brokers[0]).await;
+    let has_all = async || revive_records(&group.brokers[1]) == popped.len();
+    eventually("the replica has a record of each pop", has_all).await;
+    group.brokers[1].features().pops.stop();
+    assert_eq!(switch_over(&group, 0).await, 1);
+    assert!(group.brokers[1].features().pops.recovery.is_running());
+    (group, popped)
+}
+
+async fn finish_recovery(master: &TestBroker) {
+    let pops = &master.features().pops;
+    eventually("the pops are recovered", async || {
+        go_on(pops);
+        !pops.recovery.is_running()
+    })
+    .await;
+}
+
+fn in_flight(master: &TestBroker) -> usize {
+    let pops = &master.features().pops;
+    pops.inspect(TOPIC, GROUP, 0, |queue| queue.figures().in_flight)
+        .unwrap_or(0)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_second_fence_does_not_close_the_log_while_the_first_is_writing_pops() {
+    let group = Group::start(1, "popCkStayBufferTime=600000\n", &[]).await;
+    let master = &group.brokers[group.in_sync(0).await];
+    let popped = pop_many(master).await;
+    tokio::join!(fence(master, 10_000), fence(master, 10_000));
+    assert_eq!(revive_records(master), popped.len());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_new_master_takes_sends_before_its_pops_are_recovered_and_holds_pops_and_acks() {
+    let (group, popped) = recovering().await;
+    let master = &group.brokers[1];
+    let send_and_finish = async {
+        ok(master.send(TOPIC, "new").await);
+        assert_eq!(in_flight(master), 0);
+        finish_recovery(master).await;
+    };
+    let (ack, next, ()) = tokio::join!(
+        master.ack_of(&popped[0]),
+        master.pop_waiting(&ASK),
+        send_and_finish
+    );
+    ok(ack);
+    assert_eq!(next.bodies(), ["new"]);
+    assert_eq!(in_flight(master), popped.len());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_pop_is_refused_by_name_if_the_recovery_outlasts_the_hold() {
+    let (group, _) = recovering().await;
+    let master = &group.brokers[1];
+    let change = master.ask_body(code::UPDATE_BROKER_CONFIG, "forwardHoldMillis=1");
+    ok(change.await);
+    let response = master.pop(&ASK).await.command;
+    refused(&response, response_code::SYSTEM_BUSY, "still restoring");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_master_that_is_replaced_during_its_recovery_leaves_every_pop_to_the_next() {
+    let (group, popped) = recovering().await;
+    group.in_sync(1).await;
+    go_on(&group.brokers[1].features().pops);
+    let master = &group.brokers[switch_over(&group, 1).await];
+    ok(master.ack_of(&popped[0]).await);
+    assert_eq!(in_flight(master), popped.len() - 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_topic_that_is_made_again_during_a_recovery_inherits_no_pop() {
+    let (group, _) = recovering().await;
+    let master = &group.brokers[1];
+    let topic = [("topic", TOPIC)];
+    ok(master.ask_with(code::DELETE_TOPIC_IN_BROKER, &topic).await);
+    master.topic(TOPIC, 1).await;
+    ok(master.send(TOPIC, "new").await);
+    finish_recovery(master).await;
+    assert_eq!(in_flight(master), 0);
+    assert_eq!(master.pop_waiting(&ASK).await.bodies(), ["new"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_new_member_has_applied_the_old_offset_changes_when_it_is_in_sync() {
+    const CHANGES: i64 = 200;
+    let lines = "flushDiskType=ASYNC_FLUSH\n";
+    let mut group = Group::start(1, lines, &[]).await;
+    group.in_sync(0).await;
+    let master = group.brokers[0].shared();
+    for offset in 0..CHANGES {
+        for reader in 0..100 {
+            let name = format!("{reader:0>200}");
+            master.tables.offsets().commit(TOPIC, &name, 0, offset);
+        }
+        change_log::replicate_progress(master);
+    }
+    group.join(lines).await;
+    let late = group.brokers[1].shared();
+    let master = group.brokers[0].shared().role.member().unwrap();
+    let has_joined = async || master.with_master(|it, _| it.set().len()) == Some(2);
+    eventually("the member is in the set", has_joined).await;
+    let applied = late.tables.offsets().committed(TOPIC, &"0".repeat(200), 0);
+    assert!(applied >= Some(CHANGES - 20), "{applied:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_late_member_copies_tables_of_many_pages_and_has_begun_its_queues_before_it_leads() {
+    let lines = "syncFromLastFile=true\n";
+    let mut group = Group::start(1, lines, &[]).await;
+    group.in_sync(0).await;
+    let names: Vec<_> = (0..20).map(|number| format!("N{number}")).collect();
+    for name in &names {
+        group.send(name, "old").await;
+        group.brokers[0].group(name).await;
+        group.brokers[0].commit(name, (name, 0), 1).await;
+    }
+    for _ in 0..5 {
+        group.send(TOPIC, &"x".repeat(1 << 20)).await;
+    }
+    group.join(lines).await;
+    group.in_sync(1).await;
+    let late = group.brokers[1].shared();
+    assert!(late.store.min_offset().get() > 0);
+    assert!(late.role.member().unwrap().metadata.taking.lock().had_whole);
+    for name in &names {
+        assert!(late.tables.topics().contains(name) && late.tables.groups().contains(name));
+        assert_eq!(late.tables.offsets().committed(name, name, 0), Some(1));
+        assert_eq!(late.store.next_queue_offset(name, 0), Some(1));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_new_master_writes_no_snapshot_while_that_of_the_last_one_is_recent() {
+    let group = pair().await;
+    for _ in 0..5 {
+        group.send(TOPIC, &"x".repeat(1 << 20)).await;
+    }
+    let snapshot = || {
+        let member = group.brokers[1].shared().role.member().unwrap();
+        *member.metadata.snapshot.lock()
+    };
+    let applied = eventually("the replica applies a snapshot", async || snapshot()).await;
+    switch_over(&group, 0).await;
+    assert_eq!(snapshot(), Some(applied));
+}

@@ -18,6 +18,7 @@ mod health;
 mod idle;
 mod jit;
 mod laptop;
+mod large;
 mod lite;
 mod loads;
 mod options;
@@ -51,6 +52,7 @@ enum Measure {
     Several(fn(&str, &Options) -> anyhow::Result<Vec<Row>>),
     Load(&'static Load),
     Replicated,
+    Large,
 }
 
 struct Scenario {
@@ -77,6 +79,7 @@ fn scenarios() -> Vec<Scenario> {
     add(&catch_up::NAMES, Some(4), One(catch_up::measure));
     add(&["laptop: laptop cluster"], None, One(laptop::measure));
     add(&["failover"], None, Several(failover::measure));
+    add(&["large"], None, Measure::Large);
     add(&gaps::NAMES, None, One(gaps::measure));
     add(
         &["floor: single messages of 1 KiB"],
@@ -155,6 +158,7 @@ impl Scenario {
                 .iter()
                 .try_for_each(|row| record.report(row)),
             Measure::Load(load) => load.measure(java, options, record),
+            Measure::Large => large::measure(options, record),
             Measure::Replicated => replicated::measure(self.name, options, record),
         }
     }

@@ -68,6 +68,9 @@ pub(crate) struct Options {
     /// How many topics of 8 queues are created
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(2..))]
     pub(crate) topics: u32,
+    /// Divides the size of all groups of `large`, to try it out
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10))]
+    pub(crate) divisor: u32,
     /// When a broker is cut off that creates them, and again one that makes their queues' files
     #[arg(long, default_value_t = 180)]
     pub(crate) limit_seconds: u64,

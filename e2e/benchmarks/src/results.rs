@@ -194,6 +194,9 @@ pub(crate) enum Figure {
     CallsPerSecond,
     Millis,
     PauseMillis,
+    /// The pause of a producer that asks for the route after every failure.
+    ProbePauseMillis,
+    CpuMillis,
     GapMillis,
     FailedSends,
     Lost,
@@ -232,6 +235,8 @@ impl Figure {
             Self::CallsPerSecond => "system calls/s",
             Self::Millis => "time, ms",
             Self::PauseMillis => "pause of sends, ms",
+            Self::ProbePauseMillis => "pause of the probe, ms",
+            Self::CpuMillis => "CPU, ms",
             Self::GapMillis => "consumer gap, ms",
             Self::FailedSends => "failed sends",
             Self::Lost => "messages lost",

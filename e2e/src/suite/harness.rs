@@ -33,7 +33,7 @@ pub fn test(mut arguments: Arguments) -> anyhow::Result<bool> {
 fn trials(suite: Suite, arguments: &Arguments) -> anyhow::Result<Vec<Trial>> {
     let value = suite.to_possible_value().unwrap_or_default();
     let prefix = value.get_name();
-    let is_soak = suite == Suite::KubernetesSoak;
+    let is_soak = matches!(suite, Suite::KubernetesSoak | Suite::Large);
     let path = |name: &str| format!("{prefix}::{name}");
     let is_chosen = |name: &&String| {
         let trial = Trial::test(path(name), || Ok(())).with_ignored_flag(is_soak);

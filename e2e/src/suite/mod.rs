@@ -15,6 +15,7 @@ mod harness;
 mod junit;
 mod kill;
 mod laptop;
+pub mod large;
 pub(crate) mod lifecycle;
 mod lite;
 mod lite_limits;
@@ -105,6 +106,8 @@ pub enum Suite {
     Durability,
     /// Slow and hung volumes, starved processes, partial links and wrong clocks.
     Stalls,
+    /// A large, old group through its life. It needs a release build.
+    Large,
     /// A cluster of an earlier commit, rolled to this code under load.
     Upgrade,
     /// Clusters that archive to MinIO, Garage and a folder, and are lost and restored.
@@ -269,6 +272,7 @@ impl Suite {
             Self::Unnoticed => unnoticed::tests(),
             Self::Durability => names(durability::CASES),
             Self::Stalls => names(stalls::TESTS),
+            Self::Large => names(large::life::PASSES),
             Self::Upgrade => names(durability::upgrade::CASES),
             Self::Archive => names(archive::CORE),
             Self::ArchiveOthers => names(archive::OTHERS),
@@ -418,6 +422,7 @@ impl Suite {
             Self::Unnoticed => unnoticed::run(chosen)?,
             Self::Durability => durability::run(durability::CASES, chosen),
             Self::Stalls => stalls::run(chosen),
+            Self::Large => large::life::run(chosen)?,
             Self::Upgrade => durability::run_upgrade(chosen)?,
             Self::Archive => archive::run(archive::CORE, chosen),
             Self::ArchiveOthers => archive::run(archive::OTHERS, chosen),

@@ -77,6 +77,22 @@ const SECTIONS: &[Section] = &[
         &[PauseMillis, Lost],
     ),
     (
+        "large",
+        "A large, old group",
+        "A group of three with 10,000 topics of 8 queues, 30,000 subscriptions, 80,000 waiting pulls, 200,000 pops in flight, a million timers\n\
+         and 1 GB of past offset changes, beside a tenth of all that. Java has the tenth's topics, subscriptions and pulls only. Sends are those\n\
+         of the default Java producer, 50 ms apart; the probe asks for the route after every failure.",
+        &[
+            FailedSends,
+            PauseMillis,
+            Figure::ProbePauseMillis,
+            MessagesPerSecond,
+            Figure::CpuMillis,
+            AnonymousMib,
+            Kib,
+        ],
+    ),
+    (
         "gaps",
         "Gaps that applications see",
         "The worst of the official clients, at default settings. Long gaps are [their own timeouts](failures/forwarding.md#limits).",

@@ -123,6 +123,8 @@ const DURABILITY: Step =
     Step::own_suite("volumes and controllers lost", "durability").in_turn(Turn::Alone);
 /// On a busy host its healthy members are slow too.
 const STALLS: Step = Step::suite("slow and hung servers", "stalls").in_turn(Turn::Exclusive);
+/// It needs a release build and the whole host, so it is in no run of everything.
+const LARGE: Step = Step::suite("a large, old group", "large").in_turn(Turn::Exclusive);
 const UPGRADE: Step = Step::own_suite("upgrade under load", "upgrade").in_turn(Turn::Alone);
 const ARCHIVE: Step = Step::suite("archive and restore", "archive").in_turn(Turn::Alone);
 const ARCHIVE_OTHERS: Step =
@@ -291,6 +293,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "unnoticed" => &[PROGRAMS, UNNOTICED],
         "durability" => &[PROGRAMS, DURABILITY],
         "stalls" => &[PROGRAMS, STALLS],
+        "large" => &[PROGRAMS, LARGE],
         "upgrade" => &[PROGRAMS, UPGRADE],
         "archive" => &[PROGRAMS, ARCHIVE, ARCHIVE_OTHERS],
         "retention" => &[PROGRAMS, RETENTION, RETENTION_OTHERS],
@@ -307,7 +310,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" if given_image() => &[PROGRAMS, KUBERNETES_SOAK],
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
-            "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, stalls, upgrade, archive, retention, \
+            "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, stalls, large, upgrade, archive, retention, \
              lifecycle, quotas, order, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, charts, kubernetes, kubernetes-soak, ci, rest and all"
         ),
     };

@@ -381,6 +381,21 @@ impl Applications {
         Ok(self.windows.iter().map(|one| self.report(one)).collect())
     }
 
+    /// Keeps the time since the last event out of the next one.
+    pub(crate) fn skip_to_now(&mut self) {
+        let began = self.windows.last().map_or_else(now, |last| last.during.end);
+        self.windows.push(Window {
+            event: "between events",
+            during: began..now(),
+            recovered: None,
+        });
+    }
+
+    /// The report on the latest event. Messages that are still on their way count as lost.
+    pub(crate) fn last_report(&self) -> Option<EventReport> {
+        self.windows.last().map(|window| self.report(window))
+    }
+
     fn report(&self, window: &Window) -> EventReport {
         let figures = self.topics.iter().filter_map(|topic| {
             let is_ordered =

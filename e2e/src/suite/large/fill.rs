@@ -1,0 +1,261 @@
+//! Makes a group large and old.
+//!
+//! **Invariant:** the brokers write everything themselves, on requests that clients make. Only the modification time
+//! of the first log files is set from outside.
+
+use super::link::Frame;
+use super::size::{self, POP_GROUP, POPS_OF_A_QUEUE, QUEUE_END, QUEUES, TIMER_TOPIC, queues_of};
+use super::{CLIENT_TOPICS, LIMIT, LOG_FILE_BYTES, Large, stage};
+use crate::poll::until_every;
+use crate::requests::send_header;
+use crate::suite::archive::retention::aging::backdate;
+use crate::suite::fixtures::popping::now;
+use anyhow::Context as _;
+use rmq_protocol::body::{GroupConfigList, SubscriptionGroupConfig, TopicConfig, TopicConfigList};
+use rmq_protocol::header::{
+    CloneGroupOffset, POP_INIT_MIN, PopMessage, SendMessageV2, UpdateConsumerOffset,
+};
+use rmq_protocol::message::{BatchItem, batch};
+use rmq_protocol::remoting::{Command, request_code as code};
+use std::ops::Range;
+use std::time::Duration;
+
+const NAMES_IN_A_REQUEST: usize = 1000;
+/// The topic of the past, which is deleted in the end.
+const PAST: &str = "past";
+const PAST_QUEUES: i32 = 1024;
+const PAST_GROUPS: u32 = 256;
+/// A master logs the offsets that have moved this often.
+const CHANGE_INTERVAL: Duration = Duration::from_millis(100);
+const BALLAST_BYTES: usize = 1 << 20;
+const POP_MESSAGES: u32 = 25;
+/// No pop or timer falls due during a run.
+const FAR_SECONDS: i64 = 6 * 3600;
+
+impl Large {
+    pub(super) fn populate(&self) -> anyhow::Result<()> {
+        let size = self.size;
+        stage("topics and groups", || self.create_names())?;
+        stage("a message in every queue", || {
+            self.send_to_all(size.topics().chain(size.quiet_topics()), 0)
+        })?;
+        let first_kept = self.fill_log_file()?;
+        stage("a second message in every queue", || {
+            self.send_to_all(size.topics(), 1)
+        })?;
+        stage("subscriptions", || {
+            self.commit_all(0..size.clients(), QUEUE_END)?;
+            self.commit_all(size.offline_groups(), QUEUE_END - 1)
+        })?;
+        if self.is_java {
+            return Ok(());
+        }
+        stage("expiry", || self.expire(first_kept))?;
+        stage("pops", || self.pop())?;
+        stage("past offset changes", || self.change_offsets())?;
+        stage("timers", || self.set_timers())
+    }
+
+    fn create_names(&self) -> anyhow::Result<()> {
+        let size = self.size;
+        let clients = CLIENT_TOPICS.map(String::from);
+        // A consumer's first heartbeat would create its retry topic.
+        let retries = (0..size.clients()).map(|it| format!("%RETRY%{}", size::group(it)));
+        let topics: Vec<_> = (size.topics().chain(size.quiet_topics()))
+            .chain(size.pop_topics())
+            .chain(clients.clone())
+            .chain([TIMER_TOPIC.to_owned()])
+            .map(|name| topic_config(name, QUEUES))
+            .chain(retries.map(|name| topic_config(name, 1)))
+            .chain([topic_config(PAST.to_owned(), PAST_QUEUES)])
+            .collect();
+        for part in topics.chunks(NAMES_IN_A_REQUEST) {
+            let topic_config_list = part.to_vec();
+            let body = TopicConfigList { topic_config_list }.to_json();
+            self.request([Command::request(code::UPDATE_AND_CREATE_TOPIC_LIST).with_body(body)])?;
+        }
+        let groups: Vec<_> = (0..size.groups())
+            .map(size::group)
+            .chain(clients)
+            .chain([POP_GROUP.to_owned()])
+            .map(SubscriptionGroupConfig::named)
+            .collect();
+        for part in groups.chunks(NAMES_IN_A_REQUEST) {
+            let group_config_list = part.to_vec();
+            let request = Command::request(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST);
+            self.request([request.with_body(GroupConfigList { group_config_list }.to_json())])?;
+        }
+        Ok(())
+    }
+
+    fn send_to_all(&self, topics: impl Iterator<Item = String>, offset: i64) -> anyhow::Result<()> {
+        self.request(queues_of(topics).map(|(topic, queue)| {
+            send(&send_header(&topic, queue)).with_body(size::body(&topic, queue, offset))
+        }))
+    }
+
+    /// Moves these groups to one offset in all their queues. Like clients, it asks for no responses.
+    pub(super) fn commit_all(&self, groups: Range<u32>, offset: i64) -> anyhow::Result<()> {
+        self.request(groups.flat_map(|number| {
+            let group = size::group(number);
+            let queues = queues_of(self.size.topics_of(number));
+            queues.map(move |(topic, queue)| commit(&group, &topic, queue, offset))
+        }))
+    }
+
+    /// One subscription moves, and if `is_first`, another group makes its first commit in that topic.
+    pub fn move_offset(&self, step: u32, is_first: bool) -> anyhow::Result<()> {
+        let topic = size::topic(0);
+        let mover = size::group(self.size.clients());
+        let moved = commit(&mover, &topic, 0, QUEUE_END - i64::from(step % 2));
+        let first = is_first.then(|| commit(&format!("new-{step}"), &topic, 0, QUEUE_END));
+        if is_first {
+            let group = SubscriptionGroupConfig::named(format!("new-{step}")).to_json();
+            self.request([
+                Command::request(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(group)
+            ])?;
+        }
+        self.request(first.into_iter().chain([moved]))
+    }
+
+    /// The offset at which the master's log ends.
+    pub fn log_end(&self) -> anyhow::Result<i64> {
+        let group = &self.trio.group;
+        let runtime = group
+            .runtime
+            .block_on(group.admin.runtime(&self.trio.master()?))?;
+        runtime.log_end.context("the master has no log")
+    }
+
+    /// Returns where the next file begins.
+    fn fill_log_file(&self) -> anyhow::Result<i64> {
+        let end = self.log_end()?;
+        let next = (end / LOG_FILE_BYTES + 1) * LOG_FILE_BYTES;
+        for _ in (end..next).step_by(BALLAST_BYTES) {
+            self.request([send(&send_header(PAST, 0)).with_body(vec![0; BALLAST_BYTES])])?;
+        }
+        Ok(next)
+    }
+
+    fn expire(&self, first_kept: i64) -> anyhow::Result<()> {
+        let group = &self.trio.group;
+        for member in self.members() {
+            until_every(Duration::from_secs(1), LIMIT, "expired log files", || {
+                backdate(&group.cluster.data_of(&member), first_kept as u64)?;
+                let delete = Command::request(code::DELETE_EXPIRED_COMMITLOG);
+                group.runtime.block_on(group.wire.call(&member, delete))?;
+                let runtime = group.runtime.block_on(group.admin.runtime(&member))?;
+                Ok(runtime.log_start == Some(first_kept))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// The log gets all of a group's offsets in a topic when one of them moves, so a wide topic needs few commits.
+    fn change_offsets(&self) -> anyhow::Result<()> {
+        let groups: Vec<_> = (0..self.size.groups().min(PAST_GROUPS))
+            .map(size::group)
+            .collect();
+        let wanted = self.log_end()? + self.size.offset_change_bytes();
+        let mut offset = 1_000_000_000;
+        self.request((0..PAST_QUEUES).map(|queue| commit(&groups[0], PAST, queue, offset)))?;
+        self.request(groups[1..].iter().map(|group| {
+            Command::request(code::CLONE_GROUP_OFFSET).with_header(&CloneGroupOffset {
+                src_group: groups[0].as_str().into(),
+                dest_group: group.into(),
+                topic: Some(PAST.into()),
+                offline: true,
+            })
+        }))?;
+        until_every(CHANGE_INTERVAL, 2 * LIMIT, "enough offset changes", || {
+            offset += 1;
+            self.request(groups.iter().map(|group| commit(group, PAST, 0, offset)))?;
+            Ok(self.log_end()? >= wanted)
+        })?;
+        self.request([Command::request(code::DELETE_TOPIC_IN_BROKER).with_ext("topic", PAST)])
+    }
+
+    fn pop(&self) -> anyhow::Result<()> {
+        let item = BatchItem {
+            flag: 0,
+            body: b"job",
+            properties: b"",
+        };
+        let mut body = Vec::new();
+        for _ in 0..POPS_OF_A_QUEUE {
+            anyhow::ensure!(batch::push(&mut body, &item), "a message is too long");
+        }
+        self.request(queues_of(self.size.pop_topics()).map(|(topic, queue)| {
+            let header = SendMessageV2 {
+                batch: true,
+                ..send_header(&topic, queue)
+            };
+            let request = Command::request(code::SEND_BATCH_MESSAGE).with_header(&header);
+            request.with_body(body.clone())
+        }))?;
+        for _ in 0..POPS_OF_A_QUEUE / POP_MESSAGES {
+            self.request(queues_of(self.size.pop_topics()).map(|(topic, queue_id)| {
+                Command::request(code::POP_MESSAGE).with_header(&PopMessage {
+                    consumer_group: POP_GROUP.into(),
+                    topic: topic.into(),
+                    queue_id,
+                    max_msg_nums: POP_MESSAGES as i32,
+                    invisible_time: FAR_SECONDS * 1000,
+                    poll_time: 15_000,
+                    born_time: now(),
+                    init_mode: POP_INIT_MIN,
+                    exp_type: None,
+                    exp: None,
+                    order: false,
+                    attempt_id: None,
+                })
+            }))?;
+        }
+        Ok(())
+    }
+
+    /// They are due in the course of an hour.
+    fn set_timers(&self) -> anyhow::Result<()> {
+        let timer = |second: i32| {
+            let delay = FAR_SECONDS + i64::from(second);
+            let header = SendMessageV2 {
+                properties: Some(format!("TIMER_DELAY_SEC\u{1}{delay}\u{2}").into()),
+                ..send_header(TIMER_TOPIC, second % QUEUES)
+            };
+            Frame::new(send(&header).with_body("reminder"), self.administrator)
+        };
+        let frames: Vec<_> = (0..3600).map(timer).collect();
+        let all = frames.iter().cycle().take(self.size.timers() as usize);
+        self.call_all(&self.trio.master()?, all, |_| Ok(()))
+    }
+
+    /// Makes requests of the master, which must succeed.
+    fn request(&self, requests: impl IntoIterator<Item = Command>) -> anyhow::Result<()> {
+        // Its response shows that one-way requests before it have been read.
+        let last = Command::request(code::GET_MAX_OFFSET).with_ext("topic", TIMER_TOPIC);
+        let all = requests.into_iter().chain([last.with_ext("queueId", "0")]);
+        let frames = all.map(|request| Frame::new(request, self.administrator));
+        self.call_all(&self.trio.master()?, frames, |_| Ok(()))
+    }
+}
+
+fn topic_config(name: String, queues: i32) -> TopicConfig {
+    TopicConfig {
+        read_queue_nums: queues,
+        write_queue_nums: queues,
+        ..TopicConfig::named(name)
+    }
+}
+
+fn send(header: &SendMessageV2<'_>) -> Command {
+    Command::request(code::SEND_MESSAGE_V2).with_header(header)
+}
+
+pub(super) fn commit(group: &str, topic: &str, queue_id: i32, commit_offset: i64) -> Command {
+    Command::oneway(code::UPDATE_CONSUMER_OFFSET).with_header(&UpdateConsumerOffset {
+        consumer_group: group.into(),
+        topic: topic.into(),
+        queue_id,
+        commit_offset,
+    })
+}

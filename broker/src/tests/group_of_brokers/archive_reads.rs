@@ -47,7 +47,8 @@ async fn a_new_member_serves_a_queue_of_which_it_has_copied_nothing() {
         replica.shared().store.min_offset(),
         master.shared().store.min_offset()
     );
-    assert_eq!(replica.shared().store.queue_bounds("T", 0), None);
+    let on_volume = replica.shared().store.queue_bounds("T", 0).unwrap();
+    assert_eq!((on_volume.min, on_volume.next), (100, 100));
     assert_eq!(pull_from(replica, 0).await, list(0..100));
     assert_eq!(
         number(&ask(replica, code::GET_MIN_OFFSET, &[]).await, "offset"),

@@ -18,9 +18,16 @@ use std::time::Instant;
 use step::{Outcome, Step};
 
 const UNIT: Step = Step::workspace("unit and property tests");
+/// With `--workspace`, Cargo would spend a minute on the crates that have `doctest = false`.
 const DOC: Step = Step::tests(
     "documentation tests",
-    &["test", "--workspace", "--doc", "--no-fail-fast"],
+    &[
+        "test",
+        "--package=rmq-selector",
+        "--package=rmq-e2e",
+        "--doc",
+        "--no-fail-fast",
+    ],
 )
 .in_turn(Turn::Background);
 /// It locks the build folder, so no step beside it may call Cargo on the workspace.
@@ -190,18 +197,7 @@ const LEFT_OUT: &str = "left out: the other clients, the console, the archive, m
     and the long suites. `cargo xtask test --full` runs them; see e2e/README.md";
 
 /// What CI and the full run add. The suites that wait most come first, and leave time for the background.
-const MORE: &[Step] = &[
-    LITE,
-    ARCHIVE,
-    LIFECYCLE,
-    KILL,
-    CHARTS,
-    GO,
-    PYTHON_GRPC,
-    MQADMIN,
-    NODE_GRPC,
-    SECURITY,
-];
+const MORE: &[Step] = &[LIFECYCLE, CHARTS, GO, MQADMIN, SECURITY];
 
 /// What only the full run has.
 const REST: &[Step] = &[
@@ -209,6 +205,8 @@ const REST: &[Step] = &[
     BENCHMARKS,
     RUST_GRPC_BUILD,
     SIMULATION,
+    LITE,
+    ARCHIVE,
     RETENTION,
     MIGRATE,
     DURABILITY,
@@ -222,6 +220,7 @@ const REST: &[Step] = &[
     ORDER,
     MIGRATE_OTHERS,
     CONSOLE,
+    KILL,
     UNNOTICED,
     LITE_LIMITS,
     SWAP,
@@ -233,6 +232,8 @@ const REST: &[Step] = &[
     JAVA_BINARY,
     ADMIN_JAVA,
     SQL,
+    PYTHON_GRPC,
+    NODE_GRPC,
     GO_GRPC,
     RUST_GRPC,
     QUOTAS,

@@ -19,7 +19,7 @@ use crate::{
     features::Features,
     lite,
     metrics::Stat,
-    shared::{Answer, Call, Shared},
+    shared::{Answer, Call, Shared, access::Access},
 };
 
 /// `GET_ACTIVITY`.
@@ -141,7 +141,7 @@ pub(crate) fn visible_names(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     names.cluster = caller.may(Resource::Cluster(cluster), Actions::GET | Actions::LIST);
     if pager.begin_part().is_some() {
         add_changes("Cluster", cluster, Resource::Cluster(cluster));
-        for pattern in patterns(shared, call) {
+        for pattern in patterns(&shared.access, call) {
             add_changes("Topic", &pattern, Resource::topic(&pattern));
             add_changes("Group", &pattern, Resource::Group(&pattern));
         }
@@ -167,13 +167,9 @@ pub(crate) fn visible_names(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 }
 
 /// The names in the caller's policies. They stand for the topics and groups that do not exist yet.
-fn patterns(shared: &Shared, call: &Call<'_>) -> Vec<String> {
-    let directory = shared.access.directory();
-    let user = shared
-        .access
-        .event(call)
-        .user
-        .and_then(|name| directory.get(name));
+fn patterns(access: &Access, call: &Call<'_>) -> Vec<String> {
+    let directory = access.directory();
+    let user = access.event(call).user.and_then(|name| directory.get(name));
     let policies = user.map(|user| user.acl().policies()).unwrap_or_default();
     let entries = policies.iter().flat_map(|policy| &policy.entries);
     let names = entries.map(|entry| {

@@ -103,7 +103,7 @@ impl Drop for Broker {
         }
         // Without an orderly shutdown the threads must still end.
         self.features.shared.each_subsystem(|it| it.stop());
-        drop(self.features.pops.waits.drain());
+        self.features.pops.waits.abandon();
         self.features.pulls.abandon();
     }
 }

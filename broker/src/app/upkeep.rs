@@ -19,7 +19,7 @@ use crate::{
 const SLOW: Duration = Duration::from_secs(SAMPLE_SECONDS);
 /// Between attempts to write the tables after one failed.
 const RETRY: Duration = Duration::from_secs(1);
-/// Between two slices of the pulls that a stopping broker releases.
+/// Between two slices of the long polls that a stopping broker releases.
 const RELEASE_PAUSE: Duration = Duration::from_millis(10);
 /// Enough for the allocator to give it a page of its own.
 const OWN_PAGE_BYTES: usize = 1 << 20;
@@ -37,7 +37,7 @@ pub(crate) async fn run(features: Arc<Features>) {
         tempo.fade();
         let now = shared.steady();
         let next_pull = features.pulls.expire(now);
-        let has_outdated_pulls = features.pulls.release_outdated();
+        let has_outdated_polls = release_outdated_polls(&features);
         answer_overdue(shared);
         features.integrity.check(&shared.store);
         *features.pulse.lock() = Instant::now();
@@ -70,7 +70,7 @@ pub(crate) async fn run(features: Arc<Features>) {
             features.shared.stats.sample(shared.now());
         }
         if next_pull.is_some_and(|at| at <= now.plus_millis(REST.as_millis() as i64))
-            || has_outdated_pulls
+            || has_outdated_polls
             || shared.writes.parked.len() + shared.process.workers.queued() > 0
             || shared.tables.offsets().has_new_start()
             || shared.store.has_damage()
@@ -79,6 +79,13 @@ pub(crate) async fn run(features: Arc<Features>) {
         }
         tempo.tick(&mut ticked).await;
     }
+}
+
+/// Answers a slice of the pulls and pops that waited at a change of role. Returns whether more may be left.
+fn release_outdated_polls(features: &Features) -> bool {
+    let has_pulls = features.pulls.release_outdated();
+    let has_pops = crate::pop::release_outdated(&features.pops);
+    has_pulls || has_pops
 }
 
 /// Answers the sends whose time is up, and sends the notices that were postponed.
@@ -122,7 +129,7 @@ pub(crate) async fn answer_everybody(features: &Features) {
         shared.writes.parked.take_durable(shared.kept_offset()),
     );
     commit::answer_late(shared, shared.writes.parked.drain());
-    while features.pulls.release_outdated() {
+    while release_outdated_polls(features) {
         tokio::time::sleep(RELEASE_PAUSE).await;
     }
 }

@@ -201,6 +201,13 @@ impl Forwarding {
         self.poll_bytes.load(Ordering::Relaxed) + self.other_bytes.load(Ordering::Relaxed)
     }
 
+    /// Lets no link be opened for nothing but pulls, until the permit is dropped.
+    #[cfg(test)]
+    pub(crate) fn take_pull_openings(&self) -> tokio::sync::SemaphorePermit<'_> {
+        let all = PULL_OPENINGS_MAX as u32;
+        self.pull_openings.try_acquire_many(all).unwrap()
+    }
+
     /// Ends the relay of a closed connection.
     pub(crate) fn forget(&self, connection: ConnectionId) {
         if self.relay_count() > 0 {

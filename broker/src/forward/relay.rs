@@ -53,6 +53,8 @@ struct Relay {
     link: Option<Link>,
     /// The one attempt to open a link, with the address that it tries.
     opening: JoinSet<(String, Result<Link, OpenError>)>,
+    /// That address, if the attempt is for nothing but pulls and therefore takes turns with others.
+    queued_for: Option<String>,
     /// Since when the link has taken no more requests.
     retiring: Option<Instant>,
     /// No link is opened before this time.
@@ -78,6 +80,7 @@ pub(super) async fn run(
         calls: FuturesUnordered::new(),
         link: None,
         opening: JoinSet::new(),
+        queued_for: None,
         retiring: None,
         retry_at: Instant::now(),
         retry: RETRY,
@@ -87,7 +90,7 @@ pub(super) async fn run(
     let mut connected = true;
     // A client may close its connection right after a one-way request, which must still arrive.
     while connected || relay.has_writes() {
-        let pause = if relay.held.is_empty() {
+        let pause = if relay.held.is_empty() || relay.queued_for.is_some() {
             CHECK_EVERY
         } else {
             relay.retry.pause()
@@ -156,6 +159,7 @@ impl Relay {
             self.give_up();
         }
         let destination = destination(&self.forwarding);
+        self.leave_queue_if_outdated(&destination);
         let is_clear = self.clear_link(&destination);
         self.drop_abandoned();
         if !is_clear || self.held.is_empty() {
@@ -168,6 +172,10 @@ impl Relay {
             Destination::Here => self.serve_held(),
             Destination::Master(address) => {
                 self.connect(address).await;
+                if self.queued_for.is_some() {
+                    // Waiting for a turn says nothing about the master, so it does not count as an outage.
+                    return;
+                }
                 self.send_held();
             }
             Destination::Unknown => self.back_off(),
@@ -236,35 +244,56 @@ impl Relay {
         true
     }
 
+    fn is_silent(&self, address: &str) -> bool {
+        self.forwarding.silent_master.lock().as_deref() == Some(address)
+    }
+
+    /// Whether a link to this master can wait for its turn.
+    fn takes_turn(&self, address: &str) -> bool {
+        !self.is_silent(address) && self.held.values().all(|it| it.class == Class::Pull)
+    }
+
+    /// Ends an attempt that takes turns, once it leads elsewhere or cannot wait any longer.
+    fn leave_queue_if_outdated(&mut self, destination: &Destination) {
+        let Some(address) = &self.queued_for else {
+            return;
+        };
+        let is_current = matches!(destination, Destination::Master(at) if at == address);
+        if !is_current || !self.takes_turn(address) {
+            self.opening = JoinSet::new();
+            self.queued_for = None;
+        }
+    }
+
     async fn connect(&mut self, address: String) {
         if self.link.is_some() || !self.opening.is_empty() || Instant::now() < self.retry_at {
             return;
         }
-        let was_silent = self.forwarding.silent_master.lock().as_ref() == Some(&address);
+        let was_silent = self.is_silent(&address);
+        let takes_turn = self.takes_turn(&address);
+        self.queued_for = takes_turn.then(|| address.clone());
         let forwarding = Arc::clone(&self.forwarding);
         let client = Arc::clone(&self.client);
         let attempt = async move {
+            let _turn = if takes_turn {
+                forwarding.pull_openings.acquire().await.ok()
+            } else {
+                None
+            };
             let outcome = Link::open(&forwarding, &client, address.clone()).await;
             (address, outcome)
         };
-        if was_silent {
-            // Requests can then be refused while their clients still have time for another group.
+        if was_silent || takes_turn {
+            // Meanwhile a send can skip the queue, or be refused while its client has time for another group.
             self.opening.spawn(attempt);
             return;
         }
-        let can_wait = self.held.values().all(|it| it.class == Class::Pull);
-        let turn = can_wait.then(|| self.forwarding.pull_openings.try_acquire());
-        let opened = match turn.transpose() {
-            Ok(_turn) => Some(attempt.await),
-            Err(_) => None,
-        };
-        match opened {
-            Some((address, outcome)) => self.opened(address, outcome),
-            None => self.back_off(),
-        }
+        let (address, outcome) = attempt.await;
+        self.opened(address, outcome);
     }
 
     fn opened(&mut self, address: String, outcome: Result<Link, OpenError>) {
+        self.queued_for = None;
         let is_silent = outcome.as_ref().is_err_and(OpenError::is_timeout);
         *self.forwarding.silent_master.lock() = is_silent.then_some(address);
         match outcome {

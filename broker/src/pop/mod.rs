@@ -87,6 +87,8 @@ pub(crate) use start::{close, save_inherited};
 pub(crate) use step::{Carried, step, step_on};
 pub(crate) use take::{OnDisk, Taken, TakenBatch, Wish, WishKind, is_ready, peek, take};
 pub(crate) use waits::Held;
+#[cfg(test)]
+pub(crate) use waits::RELEASE_MAX;
 
 /// All that pop consumption keeps.
 #[derive(Debug)]
@@ -273,6 +275,15 @@ pub(crate) fn topic_deleted(pops: &Pops, topic: &str) {
     }
     pops.counters.forget(topic);
     answer_waiting(pops, topic);
+}
+
+/// Answers some of the pops that waited at the last change of role. Returns whether more may be left.
+pub(crate) fn release_outdated(pops: &Pops) -> bool {
+    let released = pops.waits.take_outdated();
+    for held in &released {
+        handler::answer_last(&pops.shared.stats, held);
+    }
+    released.len() == waits::RELEASE_MAX
 }
 
 /// Completes the long polls of a topic.

@@ -3,7 +3,10 @@
 //! **Invariant:** no cell exists while records are being read. Requests that need the cells wait in
 //! `server/recovering.rs`, and a master that loses its role before the end has changed nothing.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -26,11 +29,18 @@ pub(crate) struct Recovery {
     replay: Mutex<Option<Replay>>,
     /// Changed only under the lock of `replay`.
     is_running: watch::Sender<bool>,
+    /// The last step met a damaged record.
+    is_blocked: AtomicBool,
 }
 
 impl Recovery {
     pub(crate) fn is_running(&self) -> bool {
         *self.is_running.borrow()
+    }
+
+    /// Whether it runs and can end without a repair.
+    pub(crate) fn is_advancing(&self) -> bool {
+        self.is_running() && !self.is_blocked.load(Ordering::Relaxed)
     }
 
     /// Returns when the pops are recovered, or this broker has lost its role.
@@ -43,6 +53,7 @@ impl Recovery {
     pub(super) fn cancel(&self) -> bool {
         let mut replay = self.replay.lock();
         self.is_running.send_replace(false);
+        self.is_blocked.store(false, Ordering::Relaxed);
         replay.take().is_some()
     }
 
@@ -88,7 +99,10 @@ pub(crate) fn go_on(pops: &Pops) {
     let Some(mut replay) = slot.take() else {
         return;
     };
-    let pause = match is_readable(pops).then(|| replay.read(pops, SLICE)) {
+    let stop = is_readable(pops).then(|| replay.read(pops, SLICE));
+    let is_blocked = stop == Some(Stop::Blocked);
+    recovery.is_blocked.store(is_blocked, Ordering::Relaxed);
+    let pause = match stop {
         Some(Stop::End) => None,
         Some(Stop::Paused) => Some(Duration::ZERO),
         None => Some(RETRY),

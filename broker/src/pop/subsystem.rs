@@ -38,8 +38,9 @@ impl Subsystem for Pops {
     }
 
     fn wake(&self) {
-        for held in self.waits.drain() {
-            super::handler::answer_last(&self.shared.stats, &held);
+        self.waits.outdate();
+        if super::release_outdated(self) {
+            self.shared.process.tempo.stir();
         }
     }
 

@@ -4,6 +4,7 @@
 //! nobody waits for costs one load and no lock.
 
 use std::{
+    cmp::Reverse,
     collections::BTreeSet,
     sync::{
         Arc,
@@ -21,6 +22,10 @@ use rustc_hash::FxHashMap;
 
 use super::Wish;
 use crate::shared::{Filter, NewMessages};
+
+/// Pops that are released at a time after a change of role. Their clients pop again at once, and sends must not queue
+/// behind all of them. A slice is larger than one of pulls, because the other pops get no messages meanwhile.
+pub(crate) const RELEASE_MAX: usize = 1024;
 
 /// Who waits, and for what.
 #[derive(Debug)]
@@ -50,6 +55,8 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct Waits {
     state: Mutex<State>,
+    /// Those that waited at a change of role, with the earliest deadline last. No arrival concerns them.
+    outdated: Mutex<Vec<Held>>,
     /// Shared with the store's listener.
     count: Arc<AtomicUsize>,
 }
@@ -62,6 +69,7 @@ impl Waits {
                 held: FxHashMap::default(),
                 connections: FxHashMap::default(),
             }),
+            outdated: Mutex::default(),
             count,
         }
     }
@@ -206,9 +214,27 @@ impl Waits {
         self.taken(|state, woken| state.polls.drop_topic(topic, woken))
     }
 
-    /// Takes all, for the shutdown.
-    pub(crate) fn drain(&self) -> Vec<Held> {
-        self.taken(|state, woken| woken.extend(state.held.keys().copied()))
+    /// Sets all aside for [`Waits::take_outdated`].
+    pub(crate) fn outdate(&self) {
+        let all = self.taken(|state, woken| woken.extend(state.held.keys().copied()));
+        let mut outdated = self.outdated.lock();
+        outdated.extend(all);
+        outdated.sort_unstable_by_key(|held| Reverse(held.deadline));
+    }
+
+    /// Takes the next slice of those that were set aside.
+    pub(crate) fn take_outdated(&self) -> Vec<Held> {
+        let mut outdated = self.outdated.lock();
+        match outdated.len().checked_sub(RELEASE_MAX) {
+            Some(rest @ 1..) => outdated.split_off(rest),
+            _ => std::mem::take(&mut outdated),
+        }
+    }
+
+    /// Drops all without a response.
+    pub(crate) fn abandon(&self) {
+        self.outdate();
+        self.outdated.lock().clear();
     }
 
     /// Forgets those of a closed connection.

@@ -52,7 +52,7 @@ impl<'a> Admission<'a> {
                 .map_or(Ok(()), Err)?;
             self.granted = row.needs;
         }
-        if recovering::needs_pops(code) && self.features.pops.recovery.is_running() {
+        if recovering::must_wait(&self.features.pops.recovery, code) {
             recovering::hold(self.features, call, self.fast)?;
             return Err(Halt::Held);
         }

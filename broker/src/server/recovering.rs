@@ -14,11 +14,23 @@ use tokio::{runtime::Handle, time::timeout};
 use super::Server;
 use crate::{
     features::Features,
+    pop::recovery::Recovery,
     shared::{Call, Failure},
 };
 
+/// Whether a request has to wait for the recovery.
+#[inline]
+pub(super) fn must_wait(recovery: &Recovery, request: i32) -> bool {
+    if request == header::FENCE_WRITES {
+        // A switchover hands over only what is restored, so the next master would repeat ordered batches that are
+        // still in flight. But a master whose revive topic is damaged must remain free to hand over.
+        return recovery.is_advancing();
+    }
+    needs_pops(request) && recovery.is_running()
+}
+
 /// Whether a request changes what is in flight, or would wrongly report that nothing is.
-pub(super) fn needs_pops(request: i32) -> bool {
+fn needs_pops(request: i32) -> bool {
     matches!(
         request,
         code::POP_MESSAGE
@@ -43,7 +55,6 @@ pub(super) fn needs_pops(request: i32) -> bool {
 pub(super) fn hold(features: &Arc<Features>, call: &Call<'_>, fast: bool) -> Result<(), Failure> {
     let shared = &features.shared;
     let kept = call.kept();
-    let bounds = shared.worker_bounds(&kept);
     let charge = shared.hold_request(call)?;
     let millis = shared.settings.get().forward_hold_millis.get();
     let limit = Duration::from_millis(millis.unsigned_abs());
@@ -70,8 +81,7 @@ pub(super) fn hold(features: &Arc<Features>, call: &Call<'_>, fast: bool) -> Res
     // A pop may wait for the disk, which the threads that send heartbeats must not.
     let workers = &shared.process.workers;
     let io_thread = Handle::try_current().unwrap_or_else(|_| workers.handle().clone());
-    workers.wait_for_peer(bounds, async move {
-        // It is cancelled only when the broker ends.
-        let _ = io_thread.spawn(serve).await;
-    })
+    // The charge bounds these tasks. In the workers' slots they would crowd out replies and cold reads.
+    io_thread.spawn(serve);
+    Ok(())
 }

@@ -290,6 +290,28 @@ async fn waiting_pulls_all_leave_a_former_master_and_take_no_room_from_sends() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_pull_waits_for_its_turn_to_open_a_link_beyond_the_hold_and_a_send_needs_no_turn() {
+    let (group, master) = running(2, "forwardToMaster=true\nforwardHoldMillis=1\n").await;
+    let replica = &group.brokers[1 - master];
+    let turns = replica.features().forwarding.take_pull_openings();
+    let pull = Command::request(code::PULL_MESSAGE).with_header(&pull_header("G", ("T", 0), 0));
+    let (_first_client, only_pulls) = connect(replica).await;
+    let (_second_client, also_sends) = connect(replica).await;
+    let queued = only_pulls.start_call(pull.clone(), WITHIN).unwrap();
+    let before_send = also_sends.start_call(pull, WITHIN).unwrap();
+    holds_requests(&group, 1 - master).await;
+    eventually("a send is acknowledged", async || {
+        also_sends.call(send(0), WITHIN).await.unwrap().code == response_code::SUCCESS
+    })
+    .await;
+    let response = before_send.await.unwrap();
+    assert_eq!(response.code, response_code::PULL_NOT_FOUND);
+
+    drop(turns);
+    ok(queued.await.unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_forwarded_request_is_not_forwarded_again_and_neither_is_a_direct_one() {
     let (group, master) = running(2, FORWARDS).await;
     let replica = &group.brokers[1 - master];

@@ -1,7 +1,10 @@
 //! What a change of master does not wait for, however large or old the group is.
 
 use futures::future::join_all;
-use rmq_protocol::remoting::{request_code as code, response_code};
+use rmq_protocol::{
+    header::{FENCE_WRITES, FenceWrites},
+    remoting::{Command, request_code as code, response_code},
+};
 use rmq_testing::eventually;
 use rmq_types::pop::revive_topic;
 
@@ -16,7 +19,11 @@ use super::{
     pop_handover::switch_over,
 };
 use crate::{
-    pop::recovery::{SLICE, go_on},
+    pop::{
+        RELEASE_MAX,
+        handler::answer_last,
+        recovery::{SLICE, go_on},
+    },
     shared::{Subsystem as _, change_log},
 };
 
@@ -113,6 +120,73 @@ async fn a_pop_is_refused_by_name_if_the_recovery_outlasts_the_hold() {
     ok(change.await);
     let response = master.pop(&ASK).await.command;
     refused(&response, response_code::SYSTEM_BUSY, "still restoring");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn requests_that_wait_for_a_recovery_take_no_slots_of_the_workers() {
+    const ACKS: usize = 8;
+    let (group, popped) = recovering().await;
+    let master = &group.brokers[1];
+    let two_slots = "adminBrokerThreadPoolQueueCapacity=2";
+    ok(master.ask_body(code::UPDATE_BROKER_CONFIG, two_slots).await);
+    let acks = join_all(popped[..ACKS].iter().map(|it| master.ack_of(it)));
+    let send_and_finish = async {
+        ok(master.send(TOPIC, "behind the acks").await);
+        finish_recovery(master).await;
+    };
+    let (responses, ()) = tokio::join!(acks, send_and_finish);
+    for response in responses {
+        ok(response);
+    }
+    assert_eq!(in_flight(master), popped.len() - ACKS);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_switchover_does_not_begin_before_the_master_has_recovered_its_pops() {
+    let (group, _) = recovering().await;
+    let master = &group.brokers[1];
+    let change = master.ask_body(code::UPDATE_BROKER_CONFIG, "forwardHoldMillis=1");
+    ok(change.await);
+    let fence = Command::request(FENCE_WRITES).with_header(&FenceWrites {
+        operation: "test".into(),
+        master_epoch: master.shared().role.member().unwrap().epoch().get(),
+        millis: 10_000,
+    });
+    let response = master.call(fence.clone()).await;
+    refused(&response, response_code::SYSTEM_BUSY, "still restoring");
+    finish_recovery(master).await;
+    ok(master.call(fence).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn waiting_pops_are_all_released_but_in_slices() {
+    const QUEUES: i32 = 3;
+    const POPS: usize = 2 * RELEASE_MAX + 1;
+    let master = TestBroker::start().await;
+    master.topic(TOPIC, QUEUES).await;
+    master.group(GROUP).await;
+    let ask = |queue| Ask {
+        queue,
+        poll: 300_000,
+        born: master.now(),
+        ..ASK
+    };
+    let asks: Vec<Ask> = (0..QUEUES).cycle().take(POPS).map(ask).collect();
+    let pops = &master.features().pops;
+    let release = async {
+        eventually("all pops wait", async || pops.waits.count() == POPS).await;
+        pops.waits.outdate();
+        let slice = pops.waits.take_outdated();
+        assert!(slice.len() <= RELEASE_MAX, "{}", slice.len());
+        for held in &slice {
+            answer_last(&master.shared().stats, held);
+        }
+    };
+    let calls = join_all(asks.iter().map(|ask| master.pop(ask)));
+    let (responses, ()) = tokio::join!(calls, release);
+    for response in responses {
+        assert_eq!(response.command.code, response_code::POLLING_TIMEOUT);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -86,9 +86,7 @@ pub(crate) use role::{forget_all, forget_former, save_all};
 pub(crate) use start::{close, save_inherited};
 pub(crate) use step::{Carried, step, step_on};
 pub(crate) use take::{OnDisk, Taken, TakenBatch, Wish, WishKind, is_ready, peek, take};
-pub(crate) use waits::Held;
-#[cfg(test)]
-pub(crate) use waits::RELEASE_MAX;
+pub(crate) use waits::{Held, RELEASE_MAX};
 
 /// All that pop consumption keeps.
 #[derive(Debug)]
@@ -283,7 +281,7 @@ pub(crate) fn release_outdated(pops: &Pops) -> bool {
     for held in &released {
         handler::answer_last(&pops.shared.stats, held);
     }
-    released.len() == waits::RELEASE_MAX
+    released.len() == RELEASE_MAX
 }
 
 /// Completes the long polls of a topic.

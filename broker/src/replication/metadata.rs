@@ -17,6 +17,7 @@
 mod before_log;
 mod rebuild;
 mod replay;
+mod table_copy;
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -54,6 +55,7 @@ use before_log::take_ends;
 pub(super) use before_log::{OldEnds, prepare_to_follow};
 pub(crate) use rebuild::check_tables;
 pub(crate) use replay::replay;
+pub(crate) use table_copy::TableCopy;
 
 /// How often a master is asked that writes no changes: a Java broker, or one that follows a Java broker.
 const ASK_JAVA_EVERY: Duration = Duration::from_secs(3);
@@ -196,45 +198,10 @@ async fn take_whole(
     master: &str,
     epoch: MasterEpoch,
 ) -> Result<(), AskError> {
-    // Changes from here on may be missing in what is sent.
-    let copied = shared
-        .store
-        .max_queue_offset(&replication.metadata.topic, 0);
-    let request = |code| Command::request(code).with_ext(FOR_REPLICA_FIELD, "true");
-    let tables = ask_tables(shared, master, request).await?;
-    let mut fields = tables
-        .iter()
-        .filter_map(|(_, it)| it.ext.get(CHANGES_FIELD));
-    let included: i64 = fields.find_map(|it| it.parse().ok()).unwrap_or(0);
-    let (shared, replication) = (Arc::clone(shared), Arc::clone(replication));
-    let taken = tokio::task::spawn_blocking(move || -> Result<(), AskError> {
-        let mut taking = replication.metadata.taking.lock();
-        if replication.is_master() || replication.epoch() != epoch {
-            return Ok(());
-        }
-        replication.metadata.clear_ahead()?;
-        // No deletion of a topic may be passed over.
-        if !shared.role.is_migrating()
-            && !take_changes(&shared, &replication.metadata, &mut taking, OnDamage::Wait)?
-        {
-            return Err(AskError::Behind);
-        }
-        for (table, response) in tables {
-            table.restore(&response.body)?;
-        }
-        // Only what the tables may lack is applied again, however much of the log has arrived meanwhile.
-        let next = taking.next.min(included).max(copied.unwrap_or(0));
-        if std::mem::replace(&mut taking.next, next) != next {
-            taking.parts = Parts::default();
-        }
-        taking.had_whole = true;
-        replication.metadata.set_incomplete(false);
-        if taking.whole_of.replace(epoch) != Some(epoch) {
-            tracing::info!(%epoch, "copied the master's metadata tables");
-            shared.role.capabilities().outdated.notify_one();
-        }
-        Ok(())
-    });
+    let copy = TableCopy::fetch(shared, replication, master, epoch).await?;
+    let shared = Arc::clone(shared);
+    let replication = Arc::clone(replication);
+    let taken = tokio::task::spawn_blocking(move || copy.install(&shared, &replication));
     taken.await.unwrap_or(Ok(()))
 }
 
@@ -355,6 +322,17 @@ fn take_changes(
     taking: &mut Taking,
     on_damage: OnDamage,
 ) -> Result<bool, PersistError> {
+    take_changes_before(shared, log, taking, on_damage, i64::MAX)
+}
+
+/// The same, but only up to an offset in the queue of changes.
+fn take_changes_before(
+    shared: &Shared,
+    log: &ChangeLog,
+    taking: &mut Taking,
+    on_damage: OnDamage,
+    until: i64,
+) -> Result<bool, PersistError> {
     let topic = log.topic.as_str();
     loop {
         let request = ReadRequest {
@@ -375,6 +353,9 @@ fn take_changes(
             continue;
         }
         for (record, index) in outcome.messages.iter().zip(&outcome.queue_offsets) {
+            if *index >= until {
+                return Ok(true);
+            }
             if *index > taking.next {
                 taking.skipped_to(shared, log, *index);
             }

@@ -69,6 +69,8 @@ use std::time::Duration;
 pub(crate) use controllers::has_group_begun;
 pub(crate) use lock_log::record_locks;
 pub(crate) use membership::remembered_members;
+#[cfg(test)]
+pub(crate) use metadata::TableCopy;
 pub(crate) use metadata::{
     CHANGES_FIELD, FOR_REPLICA_FIELD, check_tables, fetch_queue_ends, mark, replay, store_mark,
 };

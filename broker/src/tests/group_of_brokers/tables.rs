@@ -15,6 +15,7 @@ use super::{
     durability::told,
     repair::SHORT_WAIT,
 };
+use crate::replication::TableCopy;
 
 /// Broker 0 is master with id 1, broker 1 its replica with id 2; there are group G and topic T.
 async fn pair(lines: &str) -> Group {
@@ -43,8 +44,8 @@ async fn replica_learns(group: &Group, offset: i64) {
 }
 
 async fn queues_of(group: &Group, broker: usize, topic: &str) -> Option<i32> {
-    let all = group.ask(broker, Command::request(code::GET_ALL_TOPIC_CONFIG));
-    let all = TopicConfigWrapper::from_json(&all.await?.body).ok()?;
+    let all = ok(group.brokers[broker].ask(code::GET_ALL_TOPIC_CONFIG).await);
+    let all = TopicConfigWrapper::from_json(&all.body).unwrap();
     Some(all.topic_config_table.get(topic)?.read_queue_nums)
 }
 
@@ -67,6 +68,22 @@ async fn a_replica_whose_permission_was_changed_misses_no_topic_that_is_made_aft
     assert_eq!(queues_of(&group, 1, "U").await, Some(8));
     let pulled = group.brokers[1].pull("G", ("U", 7), 0).await;
     assert_eq!(pulled.bodies, ["kept"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_replica_keeps_a_topic_that_was_made_while_a_copy_of_the_tables_was_on_its_way() {
+    let group = pair("").await;
+    let master = &group.brokers[0];
+    let replica = group.brokers[1].shared();
+    let member = replica.role.member().unwrap();
+    let copy = TableCopy::fetch(replica, member, master.address(), member.epoch());
+    let copy = copy.await.unwrap();
+    master.topic("U", 1).await;
+    let has_topic = || replica.tables.topics().contains("U");
+    let is_settled = async || has_topic() && member.metadata.taking.lock().had_whole;
+    eventually("the replica has the topic and its own copy", is_settled).await;
+    copy.install(replica, member).unwrap();
+    assert!(has_topic());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -24,10 +24,7 @@ const PAUSE: Duration = Duration::from_secs(10);
 pub(super) fn check(kube: &KubeCluster) -> Found {
     kube.own()?;
     let leader = operator::leader(kube)?;
-    let pod = kube.get(operator::NAMESPACE, "pod", &leader)?;
-    let pod = pod.context("the leader is gone")?;
-    let limit = pod["spec"]["containers"][0]["resources"]["limits"]["memory"].as_str();
-    let limit = limit.context("the chart sets no limit of memory")?;
+    let limit = memory_limit(kube, &leader)?;
     let before = lives(kube)?;
 
     let namespace = Namespace::new(kube, "crowd")?;
@@ -90,8 +87,17 @@ fn manifest(number: usize) -> Value {
     })
 }
 
+pub(super) fn memory_limit(kube: &KubeCluster, leader: &str) -> anyhow::Result<String> {
+    let pod = kube.get(operator::NAMESPACE, "pod", leader)?;
+    let pod = pod.context("the leader is gone")?;
+    let limit = pod["spec"]["containers"][0]["resources"]["limits"]["memory"].as_str();
+    Ok(limit
+        .context("the chart sets no limit of memory")?
+        .to_owned())
+}
+
 /// Each pod of the operator, how often it was started again, and how it ended the last time.
-fn lives(kube: &KubeCluster) -> anyhow::Result<Vec<String>> {
+pub(super) fn lives(kube: &KubeCluster) -> anyhow::Result<Vec<String>> {
     let life = |pod: &Value| {
         let status = &pod["status"]["containerStatuses"][0];
         let (restarts, last) = (&status["restartCount"], &status["lastState"]);

@@ -23,6 +23,7 @@ mod image;
 mod install;
 mod isolation;
 mod labels;
+mod large;
 mod lifecycle;
 mod loss;
 mod lost_node;
@@ -426,6 +427,11 @@ pub(super) const SOAKS: &[Promise] = &[
         "soak-broker-memory",
         "a broker with 512 MiB takes ten minutes of load, and one without a limit starts",
         memory::check,
+    ),
+    promise(
+        "soak-large-cluster",
+        "an operator with the chart's limits adds and drains a group of 10,000 topics",
+        large::check,
     ),
     promise(
         "soak-at-rest",

@@ -3,8 +3,8 @@
 //! **Invariant:** a consumer stays with the broker of its route until the next refresh, whatever that broker does.
 //! Unlike Java's, it has no connection to the replicas, so each pull carries its subscription.
 
-use super::fill::commit;
 use super::link::{Frame, Link, Response};
+use super::requests::commit;
 use super::size::{self, QUEUE_END, Size, queues_of};
 use crate::access::Login;
 use crate::suite::fixtures::wire::Wire;

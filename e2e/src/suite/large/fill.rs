@@ -4,26 +4,21 @@
 //! of the first log files is set from outside.
 
 use super::link::Frame;
+use super::requests::{PAST, PAST_QUEUES, commit, commits, frames, messages, names, send};
 use super::size::{self, POP_GROUP, POPS_OF_A_QUEUE, QUEUE_END, QUEUES, TIMER_TOPIC, queues_of};
-use super::{CLIENT_TOPICS, LIMIT, LOG_FILE_BYTES, Large, stage};
+use super::{LIMIT, LOG_FILE_BYTES, Large, stage};
 use crate::poll::until_every;
 use crate::requests::send_header;
 use crate::suite::archive::retention::aging::backdate;
 use crate::suite::fixtures::popping::now;
 use anyhow::Context as _;
-use rmq_protocol::body::{GroupConfigList, SubscriptionGroupConfig, TopicConfig, TopicConfigList};
-use rmq_protocol::header::{
-    CloneGroupOffset, POP_INIT_MIN, PopMessage, SendMessageV2, UpdateConsumerOffset,
-};
+use rmq_protocol::body::SubscriptionGroupConfig;
+use rmq_protocol::header::{CloneGroupOffset, POP_INIT_MIN, PopMessage, SendMessageV2};
 use rmq_protocol::message::{BatchItem, batch};
 use rmq_protocol::remoting::{Command, request_code as code};
 use std::ops::Range;
 use std::time::Duration;
 
-const NAMES_IN_A_REQUEST: usize = 1000;
-/// The topic of the past, which is deleted in the end.
-const PAST: &str = "past";
-const PAST_QUEUES: i32 = 1024;
 const PAST_GROUPS: u32 = 256;
 /// A master logs the offsets that have moved this often.
 const CHANGE_INTERVAL: Duration = Duration::from_millis(100);
@@ -35,13 +30,17 @@ const FAR_SECONDS: i64 = 6 * 3600;
 impl Large {
     pub(super) fn populate(&self) -> anyhow::Result<()> {
         let size = self.size;
-        stage("topics and groups", || self.create_names())?;
+        stage("topics and groups", || {
+            names(size)
+                .into_iter()
+                .try_for_each(|it| self.request([it]))
+        })?;
         stage("a message in every queue", || {
-            self.send_to_all(size.topics().chain(size.quiet_topics()), 0)
+            self.request(messages(size.topics().chain(size.quiet_topics()), 0))
         })?;
         let first_kept = self.fill_log_file()?;
         stage("a second message in every queue", || {
-            self.send_to_all(size.topics(), 1)
+            self.request(messages(size.topics(), 1))
         })?;
         stage("subscriptions", || {
             self.commit_all(0..size.clients(), QUEUE_END)?;
@@ -56,51 +55,9 @@ impl Large {
         stage("timers", || self.set_timers())
     }
 
-    fn create_names(&self) -> anyhow::Result<()> {
-        let size = self.size;
-        let clients = CLIENT_TOPICS.map(String::from);
-        // A consumer's first heartbeat would create its retry topic.
-        let retries = (0..size.clients()).map(|it| format!("%RETRY%{}", size::group(it)));
-        let topics: Vec<_> = (size.topics().chain(size.quiet_topics()))
-            .chain(size.pop_topics())
-            .chain(clients.clone())
-            .chain([TIMER_TOPIC.to_owned()])
-            .map(|name| topic_config(name, QUEUES))
-            .chain(retries.map(|name| topic_config(name, 1)))
-            .chain([topic_config(PAST.to_owned(), PAST_QUEUES)])
-            .collect();
-        for part in topics.chunks(NAMES_IN_A_REQUEST) {
-            let topic_config_list = part.to_vec();
-            let body = TopicConfigList { topic_config_list }.to_json();
-            self.request([Command::request(code::UPDATE_AND_CREATE_TOPIC_LIST).with_body(body)])?;
-        }
-        let groups: Vec<_> = (0..size.groups())
-            .map(size::group)
-            .chain(clients)
-            .chain([POP_GROUP.to_owned()])
-            .map(SubscriptionGroupConfig::named)
-            .collect();
-        for part in groups.chunks(NAMES_IN_A_REQUEST) {
-            let group_config_list = part.to_vec();
-            let request = Command::request(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST);
-            self.request([request.with_body(GroupConfigList { group_config_list }.to_json())])?;
-        }
-        Ok(())
-    }
-
-    fn send_to_all(&self, topics: impl Iterator<Item = String>, offset: i64) -> anyhow::Result<()> {
-        self.request(queues_of(topics).map(|(topic, queue)| {
-            send(&send_header(&topic, queue)).with_body(size::body(&topic, queue, offset))
-        }))
-    }
-
-    /// Moves these groups to one offset in all their queues. Like clients, it asks for no responses.
+    /// Moves these groups to one offset in all their queues.
     pub(super) fn commit_all(&self, groups: Range<u32>, offset: i64) -> anyhow::Result<()> {
-        self.request(groups.flat_map(|number| {
-            let group = size::group(number);
-            let queues = queues_of(self.size.topics_of(number));
-            queues.map(move |(topic, queue)| commit(&group, &topic, queue, offset))
-        }))
+        self.request(commits(self.size, groups, offset))
     }
 
     /// One subscription moves, and if `is_first`, another group makes its first commit in that topic.
@@ -231,31 +188,7 @@ impl Large {
 
     /// Makes requests of the master, which must succeed.
     fn request(&self, requests: impl IntoIterator<Item = Command>) -> anyhow::Result<()> {
-        // Its response shows that one-way requests before it have been read.
-        let last = Command::request(code::GET_MAX_OFFSET).with_ext("topic", TIMER_TOPIC);
-        let all = requests.into_iter().chain([last.with_ext("queueId", "0")]);
-        let frames = all.map(|request| Frame::new(request, self.administrator));
+        let frames = frames(requests, self.administrator);
         self.call_all(&self.trio.master()?, frames, |_| Ok(()))
     }
-}
-
-fn topic_config(name: String, queues: i32) -> TopicConfig {
-    TopicConfig {
-        read_queue_nums: queues,
-        write_queue_nums: queues,
-        ..TopicConfig::named(name)
-    }
-}
-
-fn send(header: &SendMessageV2<'_>) -> Command {
-    Command::request(code::SEND_MESSAGE_V2).with_header(header)
-}
-
-pub(super) fn commit(group: &str, topic: &str, queue_id: i32, commit_offset: i64) -> Command {
-    Command::oneway(code::UPDATE_CONSUMER_OFFSET).with_header(&UpdateConsumerOffset {
-        consumer_group: group.into(),
-        topic: topic.into(),
-        queue_id,
-        commit_offset,
-    })
 }

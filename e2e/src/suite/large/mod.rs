@@ -8,9 +8,12 @@ mod crowd;
 mod fill;
 pub(super) mod life;
 mod link;
+mod requests;
+mod single;
 mod size;
 mod witnesses;
 
+pub(crate) use single::LargeBroker;
 pub use size::Size;
 pub use witnesses::{Cost, Witnesses};
 

@@ -99,8 +99,9 @@ impl Large {
         for member in self.members() {
             until_every(Duration::from_secs(1), LIMIT, "expired log files", || {
                 backdate(&group.cluster.data_of(&member), first_kept as u64)?;
-                let delete = Command::request(code::DELETE_EXPIRED_COMMITLOG);
-                group.runtime.block_on(group.wire.call(&member, delete))?;
+                // The broker first writes a file for every queue, which outlasts an ordinary call.
+                let delete = [Command::request(code::DELETE_EXPIRED_COMMITLOG)];
+                self.call_all(&member, frames(delete, self.administrator), |_| Ok(()))?;
                 let runtime = group.runtime.block_on(group.admin.runtime(&member))?;
                 Ok(runtime.log_start == Some(first_kept))
             })?;

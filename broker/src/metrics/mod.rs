@@ -3,6 +3,7 @@
 mod created;
 pub(crate) mod rpc;
 mod stats;
+mod store_times;
 pub(crate) mod traffic;
 
 use rmq_types::system;
@@ -13,6 +14,7 @@ pub(crate) use rmq_metrics::{
 };
 pub(crate) use rpc::{Answered, Outcome, RpcLatency, Tally};
 pub(crate) use stats::{Counter, SAMPLE_SECONDS, Stat, Stats, reader_key};
+pub(crate) use store_times::{Generation, StoreTimes};
 pub(crate) use traffic::{Intake, MessageType, TopicTraffic};
 
 pub(crate) fn group_labels<'a>(topic: &'a str, group: &'a str) -> [(&'static str, &'a str); 4] {

@@ -225,6 +225,7 @@ pub(crate) struct Stats {
     group_creation: CreateTimes,
     /// Locked for a whole scrape, so that counters are compared in the order in which they were read.
     pub(crate) last_scrape: Mutex<LastScrape>,
+    pub(crate) store_times: Mutex<super::StoreTimes>,
 }
 
 impl Stats {
@@ -251,6 +252,7 @@ impl Stats {
             topic_creation: CreateTimes::new(),
             group_creation: CreateTimes::new(),
             last_scrape: Mutex::default(),
+            store_times: Mutex::default(),
         }
     }
 

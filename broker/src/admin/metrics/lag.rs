@@ -10,7 +10,13 @@ use rmq_protocol::body::MessageModel;
 use rmq_types::{light::is_light, pop::popped_topic};
 
 use super::super::progress::summed_lag;
-use crate::{features::Features, lite, metadata::QueueProgress, shared::session::Subscribed};
+use crate::{
+    features::Features,
+    lite,
+    metadata::QueueProgress,
+    metrics::{Generation, StoreTimes},
+    shared::session::Subscribed,
+};
 
 /// One group in one topic.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -35,6 +41,11 @@ pub(crate) struct Lag {
 pub(crate) fn all(features: &Features) -> Vec<Lag> {
     let online: HashMap<String, Subscribed> =
         features.shared.sessions.consumers().subscribed().collect();
+    let mut times = features.shared.stats.store_times.lock();
+    times.begin_scrape(Generation {
+        topic_deletions: features.shared.store.deletions(),
+        epoch: features.shared.role.member().map(|it| it.epoch()),
+    });
     let mut lags = Vec::new();
     let mut seen: BTreeSet<(Box<str>, Box<str>)> = BTreeSet::new();
     for config in features.shared.tables.groups().snapshot().1 {
@@ -64,7 +75,7 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
                 None => features.shared.tables.groups().contains(&group),
             };
             if wanted && seen.insert((topic.clone(), group.clone())) {
-                lags.push(of_queues(features, &topic, &group, &queues));
+                lags.push(of_queues(features, &mut times, &topic, &group, &queues));
             }
         }
     }
@@ -76,10 +87,11 @@ pub(crate) fn all(features: &Features) -> Vec<Lag> {
             let key = (topic.into_boxed_str(), group.clone().into_boxed_str());
             if features.shared.tables.topics().contains(&key.0) && !seen.contains(&key) {
                 // As in Java a group that never committed is behind by nothing.
-                lags.push(of_queues(features, &key.0, &key.1, &[]));
+                lags.push(of_queues(features, &mut times, &key.0, &key.1, &[]));
             }
         }
     }
+    times.end_scrape();
     lags.sort_by(|one, other| (&one.topic, &one.group).cmp(&(&other.topic, &other.group)));
     lags
 }
@@ -100,6 +112,7 @@ fn of_lite_topics(parent: &str, group: &str, lag: lite::Lag) -> Lag {
 
 fn of_queues(
     features: &Features,
+    times: &mut StoreTimes,
     topic: &str,
     group: &str,
     queues: &[(i32, QueueProgress)],
@@ -135,11 +148,14 @@ fn of_queues(
             },
             None => place,
         };
-        let age = |from: i64| {
-            let oldest = (from < end).then(|| shared.stored_by(topic, queue, from));
-            oldest
-                .flatten()
-                .map_or(0, |at| shared.now().since(at).max(0))
+        let mut age = |from: i64| {
+            if from >= end {
+                return 0;
+            }
+            let queues = shared.queues();
+            let read = || queues.store_time_of(topic, queue, from);
+            let oldest = queues.or_earliest(times.get_or_read(topic, (queue, from), read));
+            oldest.map_or(0, |at| shared.now().since(at).max(0))
         };
         let behind_millis = age(place.committed);
         lag.behind_millis = lag.behind_millis.max(behind_millis);

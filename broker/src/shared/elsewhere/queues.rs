@@ -28,21 +28,25 @@ impl Shared {
         }
     }
 
-    /// The store time of a message. While it is being fetched, the volume's oldest record stands in, which is younger.
+    /// The store time of a message, or what [stands in](Queues::or_earliest) for it.
     pub(crate) fn stored_by(&self, topic: &str, id: u32, offset: i64) -> Option<Timestamp> {
         let queues = self.queues();
-        let time = queues.store_time_of(topic, id, offset);
-        if queues.is_answered() {
-            time
-        } else {
-            self.store.earliest_time()
-        }
+        queues.or_earliest(queues.store_time_of(topic, id, offset))
     }
 }
 
 impl Queues<'_> {
     pub(crate) fn is_answered(&self) -> bool {
         self.pending.borrow().is_empty()
+    }
+
+    /// While a store time is being fetched, the volume's oldest record stands in, which is younger.
+    pub(crate) fn or_earliest(&self, time: Option<Timestamp>) -> Option<Timestamp> {
+        if self.is_answered() {
+            time
+        } else {
+            self.shared.store.earliest_time()
+        }
     }
 
     fn known<T>(&self, answer: Result<T, Pending>) -> Option<T> {

@@ -99,6 +99,7 @@ pub(super) fn status(large: &Large) -> anyhow::Result<Figures> {
 }
 
 pub(super) fn scrape(large: &Large) -> anyhow::Result<Figures> {
+    large.await_whole_metrics()?;
     with_servers(
         large,
         || Ok([(Kib, large.scrape()? as f64 / 1024.0)].into()),

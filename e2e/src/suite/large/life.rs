@@ -200,7 +200,10 @@ impl Life {
             ("timer status", size::TIMER_TOPIC),
             ("archive status", broker),
         ];
-        eprintln!("  the master's metrics: {} bytes", self.large.scrape()?);
+        eprintln!(
+            "  the master's metrics: {} bytes",
+            self.large.await_whole_metrics()?
+        );
         ask_all(&questions, |line, _| {
             let name_server = self.large.name_server();
             output(

@@ -22,7 +22,7 @@ use super::fixtures::trio::{Setup, Trio};
 use crate::access::{APPLICATION, Login};
 use crate::cluster::program;
 use crate::java::{JavaTools, for_tests};
-use crate::poll::until;
+use crate::poll::{until, until_done};
 use crate::process::{End, output};
 use crate::target::one_below;
 use anyhow::Context as _;
@@ -167,10 +167,20 @@ impl Large {
         members.find(|it| *it != master).context("no replica")
     }
 
-    /// The size of the master's metrics.
+    /// Scrapes until a response is whole. The first scrape reads from every queue that has a backlog.
+    pub fn await_whole_metrics(&self) -> anyhow::Result<usize> {
+        until_done(Duration::from_mins(1), "whole metrics", || self.scrape())
+    }
+
+    /// The size of the master's metrics, which must be whole.
     pub fn scrape(&self) -> anyhow::Result<usize> {
         let response = http_get(&one_below(&self.trio.master()?), "/metrics")?;
-        Ok(successful("/metrics", response)?.len())
+        let text = successful("/metrics", response)?;
+        anyhow::ensure!(
+            text.contains("rocketmq_consumer_lag_messages"),
+            "the scrape took too long, and has no series of topics or groups"
+        );
+        Ok(text.len())
     }
 
     pub fn switch_to(&self, member: &str) -> anyhow::Result<()> {

@@ -331,7 +331,7 @@ fn ask_all(
         let began = Instant::now();
         match ask(question, expected) {
             Ok(text) if text.contains(expected) => {
-                eprintln!("  {question}: {:.0?}", began.elapsed())
+                eprintln!("  {question}: {:.0?}", began.elapsed());
             }
             Ok(text) => failures.push(format!("{question} lacks {expected}: {text:.1000}")),
             Err(error) => failures.push(format!("{question}: {error:#}")),

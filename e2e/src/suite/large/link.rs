@@ -127,7 +127,7 @@ impl Link {
                     match response.code {
                         // The second is stored too, and the replicas catch up.
                         response_code::SUCCESS | response_code::FLUSH_SLAVE_TIMEOUT => {
-                            check(response.raw)?
+                            check(response.raw)?;
                         }
                         response_code::SYSTEM_BUSY => busy.push(response.opaque),
                         _ => anyhow::bail!("refused: {:?}", Command::decode(response.raw)?),

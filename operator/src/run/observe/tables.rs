@@ -60,7 +60,7 @@ pub(super) async fn add(
                 known.insert(index, hashes);
             }
             Err(error) => {
-                tracing::warn!(group = index, %error, "cannot read the topics and consumer groups")
+                tracing::warn!(group = index, %error, "cannot read the topics and consumer groups");
             }
         }
     }

@@ -1,7 +1,6 @@
 //! A broker for tests: small files, no NameServer, port 0 on loopback, one client connection.
 
 use std::{
-    fs::TryLockError,
     net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
@@ -57,12 +56,9 @@ impl Drop for TestBroker {
     /// removed, or bring it back.
     fn drop(&mut self) {
         drop(self.broker.take());
-        let lock = self.folder.path().join("lock");
-        let is_held = || {
-            let file = std::fs::File::open(&lock);
-            file.is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
-        };
-        blocking::within(PATIENCE, Duration::from_millis(1), || !is_held());
+        blocking::within(PATIENCE, Duration::from_millis(1), || {
+            !host::is_held(self.folder())
+        });
     }
 }
 
@@ -221,8 +217,10 @@ impl TestBroker {
 
     /// Stops in order while requests may be on their way.
     pub(super) async fn stop(&mut self) {
+        let store = self.shared().settings.get().store_path_root_dir.clone();
         self.begin_stop().await;
         self.keep_port();
+        host::released(store.as_ref()).await;
     }
 
     fn keep_port(&mut self) {

@@ -1,8 +1,11 @@
 //! What keeps the tests' brokers independent of their host: of its cores, limits, file systems and load.
 
-use std::path::Path;
+use std::{
+    fs::{File, TryLockError},
+    path::Path,
+};
 
-use rmq_testing::Variant;
+use rmq_testing::{Variant, eventually};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tempfile::TempDir;
 
@@ -27,6 +30,20 @@ pub(super) fn raise_limit_of_open_files() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum.or(limit.current);
     setrlimit(Resource::Nofile, limit).unwrap();
+}
+
+pub(super) fn is_held(store: &Path) -> bool {
+    let file = File::open(store.join("lock"));
+    file.is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
+}
+
+/// Stands for the exit of a stopped broker's process. Until then, work that it began on a blocking thread,
+/// such as a checkpoint, holds the store's lock and can write files.
+pub(super) async fn released(store: &Path) {
+    eventually("the stopped broker releases its folder", async || {
+        !is_held(store)
+    })
+    .await;
 }
 
 /// A folder beside the test binary, since the folder for temporary files may live in memory.

@@ -13,11 +13,23 @@ use rmq_testing::eventually;
 use rmq_types::SystemClock;
 use tokio::{sync::Notify, task::JoinSet};
 
-use super::{Peer, TestBroker, refused, send_header};
+use super::{Peer, TestBroker, host, refused, send_header};
 use crate::{
     Broker, StartError,
     config::{Loaded, parse_properties},
 };
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn work_that_outlasts_a_stop_keeps_the_folder_locked_until_it_ends() {
+    let mut broker = TestBroker::start().await;
+    let unfinished_work = broker.shared().store.clone();
+    broker.begin_stop().await;
+    let verify = || crate::verify_folder(broker.folder(), |_, _| {});
+    assert!(host::is_held(broker.folder()) && verify().is_err());
+    drop(unfinished_work);
+    host::released(broker.folder()).await;
+    assert!(verify().unwrap().is_sound());
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_send_that_was_taken_while_the_broker_stops_is_lost() {

@@ -16,7 +16,10 @@ use rmq_types::{AgreedTime, Clock as _, SystemClock};
 use tempfile::TempDir;
 use tokio::task::{JoinSet, block_in_place};
 
-use super::super::{TestBroker, host::base_settings};
+use super::super::{
+    TestBroker,
+    host::{base_settings, released},
+};
 use crate::{
     Broker, StartError, Starting,
     config::{Loaded, Settings, parse_properties},
@@ -270,7 +273,11 @@ impl Volume {
         let mut task = JoinSet::new();
         let start = Broker::start(settings, Arc::new(SystemClock), Arc::clone(&starting));
         task.spawn(Box::pin(start));
-        Pending { starting, task }
+        Pending {
+            starting,
+            task,
+            store: self.path().to_owned(),
+        }
     }
 
     /// Starts a broker. It must be stopped before the volume is dropped.
@@ -291,6 +298,7 @@ impl Volume {
 pub(in crate::tests) struct Pending {
     pub(in crate::tests) starting: Arc<Starting>,
     task: JoinSet<Result<Broker, StartError>>,
+    store: PathBuf,
 }
 
 impl Pending {
@@ -342,6 +350,7 @@ impl Pending {
         let started = tokio::time::timeout(Duration::from_mins(2), self.task.join_next()).await;
         let started = started.unwrap_or_else(|_| panic!("still: {}", self.starting));
         started.unwrap().unwrap()?.shutdown().await.unwrap();
+        released(&self.store).await;
         Ok(self.starting.restore_status().unwrap_or_default())
     }
 }

@@ -33,7 +33,7 @@ spec:
       ack: Quorum
       minInSync: 2
     storage:
-      # Volume size of each broker. It can be increased later, but not decreased.
+      # Volume size of each broker. Lowering it later moves the brokers to new volumes.
       size: 200Gi
     # Async acknowledges a send once the message is in the page cache, where it survives a process
     # crash. Sync waits until it is on disk, where it survives a power failure, at a lower rate.

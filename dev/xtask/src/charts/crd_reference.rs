@@ -177,7 +177,7 @@ impl<'a> Section<'_, 'a> {
 /// Recognises durations and sizes by the units in their patterns, which are too long for a table.
 fn quantity_type(schema: &Value) -> Option<&'static str> {
     let pattern = schema["pattern"].as_str()?;
-    let mut types = [("ms|", "duration"), ("Ki|", "size")].into_iter();
+    let mut types = [("(ms|", "duration"), ("Ki|", "size")].into_iter();
     types.find_map(|(unit, name)| pattern.contains(unit).then_some(name))
 }
 
@@ -216,6 +216,13 @@ fn text(value: &Value) -> &str {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_choice_that_ends_like_a_unit_is_no_duration() {
+        let type_of = |pattern| quantity_type(&json!({ "pattern": pattern }));
+        assert_eq!(type_of("^[0-9]+(ms|s)$"), Some("duration"));
+        assert_eq!(type_of("^(aws:kms|AES256)$"), None);
+    }
 
     #[test]
     fn nested_fields_get_rows_and_a_shared_type_gets_a_link() {

@@ -65,6 +65,10 @@ pub(super) const ALL: &[Check] = &[
         "a certificate for metrics reaches the operator and its PodMonitor",
         metrics_tls,
     ),
+    (
+        "view can read every kind, and edit gets a role only when asked for",
+        built_in_roles,
+    ),
     ("notes say what to do next", notes),
     ("every alert has a test in which it fires", alerts::tested),
     (
@@ -333,7 +337,10 @@ fn kinds(charts: &Charts) -> anyhow::Result<()> {
     let objects = charts.render("operator-crds", &[])?;
     let policies = of_kind(&objects, "ValidatingAdmissionPolicy").len();
     anyhow::ensure!(policies == 2, "{policies} admission policies");
-    let kept = charts.render("operator-crds", &["--set", "admissionPolicy=false"])?;
+    let kept = charts.render(
+        "operator-crds",
+        &["--set", "admissionPolicy=false,rbac.aggregateToView=false"],
+    )?;
     anyhow::ensure!(kept.len() == files, "{} kinds, {files} files", kept.len());
     for kind in &kept {
         ensure_eq(&kind["kind"], &json!("CustomResourceDefinition"), "kind")?;
@@ -342,7 +349,10 @@ fn kinds(charts: &Charts) -> anyhow::Result<()> {
     }
     let all = charts.render(
         "operator-crds",
-        &["--set", "keep=false,admissionPolicy=false"],
+        &[
+            "--set",
+            "keep=false,admissionPolicy=false,rbac.aggregateToView=false",
+        ],
     )?;
     anyhow::ensure!(all.len() == files, "{} kinds", all.len());
     anyhow::ensure!(
@@ -350,6 +360,34 @@ fn kinds(charts: &Charts) -> anyhow::Result<()> {
             .all(|kind| kind["metadata"]["annotations"].is_null())
     );
     Ok(())
+}
+
+fn built_in_roles(charts: &Charts) -> anyhow::Result<()> {
+    // The second is what `helm upgrade --reuse-values` gives a release from before these values.
+    for words in [&[][..], &["--set", "rbac=null"]] {
+        let objects = charts.render("operator-crds", words)?;
+        let role = only(&objects, "ClusterRole")?;
+        let labels = json!({ "rbac.authorization.k8s.io/aggregate-to-view": "true" });
+        ensure_eq(&role["metadata"]["labels"], &labels, "the labels")?;
+        let rule = &role["rules"][0];
+        ensure_eq(&rule["verbs"], &json!(["get", "list", "watch"]), "verbs")?;
+        let readable = rule["resources"].as_array().context("no resources")?;
+        for kind in of_kind(&objects, "CustomResourceDefinition") {
+            let plural = &kind["spec"]["names"]["plural"];
+            anyhow::ensure!(readable.contains(plural), "view cannot read {plural}");
+        }
+    }
+    let words = [
+        "--set",
+        "rbac.aggregateToView=false,rbac.aggregateToEdit=true",
+    ];
+    let objects = charts.render("operator-crds", &words)?;
+    let labels = json!({ "rbac.authorization.k8s.io/aggregate-to-edit": "true" });
+    ensure_eq(
+        &only(&objects, "ClusterRole")?["metadata"]["labels"],
+        &labels,
+        "the labels",
+    )
 }
 
 fn values(charts: &Charts) -> anyhow::Result<()> {

@@ -4,7 +4,7 @@
 set -eu
 out=$1
 suite=$(. /etc/os-release && echo "$VERSION_CODENAME")
-sources=/etc/apt/sources.list.d/debian.sources
+sources=/etc/apt/sources.list.d/$(. /etc/os-release && echo "$ID").sources
 [ -e "$sources" ] || sources=/etc/apt/sources.list
 packages=ca-certificates,conntrack,containerd,containernetworking-plugins,ethtool,iproute2,iptables,jq,kmod,mount,procps,runc,socat,systemd,systemd-sysv,util-linux
 mmdebstrap --quiet --format=tar --variant=minbase --include="$packages" \

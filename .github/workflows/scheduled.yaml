@@ -1,0 +1,53 @@
+# What takes too long for a pull request, and what can fail without a change of the code.
+name: scheduled
+on:
+  schedule:
+    - cron: "23 2 * * 6"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/tools
+      - run: |
+          micromamba create -q -y -p "$RUNNER_TEMP/tools" -c conda-forge --no-deps cargo-deny=0.19
+          PATH="$PATH:$RUNNER_TEMP/tools/bin" cargo deny --locked --workspace check advisories
+  suites:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - cargo xtask test --full
+          - cargo xtask test --only kubernetes-soak
+          - cargo xtask fuzz
+          - cargo build --workspace --bins && target/debug/rmq-e2e campaign --seed "$SEED" --faults 500
+          - cargo build --workspace --bins && target/debug/rmq-e2e lifecycle --seed "$SEED"
+    env:
+      COMMAND: ${{ matrix.command }}
+      CARGO_INCREMENTAL: "0"
+      # Property tests and the failover and kill suites draw their own seeds, and print them.
+      # These are the first of a range, so the zeros keep the runs apart.
+      SEED: ${{ github.run_number }}0000
+      SIM_FIRST: ${{ github.run_number }}0000
+      E2E_EDITS_SEED: ${{ github.run_number }}0000
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          # The upgrade tests build earlier versions.
+          fetch-depth: 0
+      - uses: ./.github/actions/tools
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" bash -c "$COMMAND"
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ strategy.job-index }}
+          path: target/xtask

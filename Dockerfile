@@ -1,5 +1,5 @@
 # The container image, for people with docker. `cargo xtask image` makes the same image without it.
-# Nothing but one static program: no shell, no library, no package of a distribution.
+# Nothing but one static program and its notices: no shell, no library, no package of a distribution.
 #
 #   docker build -t localhost/rocketmq:0.4.0 --build-arg REVISION="$(git rev-parse HEAD)" .
 #
@@ -14,6 +14,7 @@ RUN flags="-C target-feature=+crt-static" \
  && ROCKETMQ_COMMIT="$REVISION" RUSTFLAGS="$flags" cargo build --locked --profile image --package rocketmq \
       --target "$(uname -m)-unknown-linux-gnu" \
  && install -D -m 0755 target/*/image/rocketmq /image/usr/bin/rocketmq \
+ && cargo xtask notices /image/usr/share/doc/rocketmq \
  && install -d -m 1777 /image/tmp /image/data && install -d /image/etc \
  && printf 'root:x:0:0:root:/:/sbin/nologin\nrocketmq:x:65532:65532:rocketmq:/tmp:/sbin/nologin\n' >/image/etc/passwd \
  && printf 'root:x:0:\nrocketmq:x:65532:\n' >/image/etc/group

@@ -5,6 +5,7 @@
 use crate::cluster::project_root;
 use crate::process::output;
 use crate::suite::NotHere;
+use anyhow::Context as _;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -25,6 +26,31 @@ pub(crate) fn from_conda(package: &str, binary: &str) -> anyhow::Result<PathBuf>
         install.args(["create", "-y", "-q", "-c", "conda-forge", package, "-p"]);
         output(install.arg(prefix))
     })
+}
+
+/// A binary on the `PATH`, or else from the first of these Debian packages that exists. The package is only
+/// unpacked, because installing it can start a server.
+pub(crate) fn debian(packages: &[&str], binary: &str) -> anyhow::Result<PathBuf> {
+    // A new machine has no package lists yet.
+    const UNPACK: &str = r#"get() { for name; do apt-get download "$name" && return; done; }
+        { get "$@" || { apt-get update && get "$@"; }; } && dpkg-deb -x ./*.deb ."#;
+    if let Some(found) = on_path(binary) {
+        return Ok(found);
+    }
+    let provided = provide(binary, binary, |prefix| {
+        on_path("apt-get").ok_or(NotHere("this host has no apt-get"))?;
+        std::fs::create_dir_all(prefix)?;
+        let scratch = tempfile::tempdir_in(prefix)?;
+        let mut unpack = Command::new("sh");
+        unpack.args(["-c", UNPACK, "sh"]).args(packages);
+        let said = output(unpack.current_dir(scratch.path()))?;
+        std::fs::rename(
+            scratch.path().join("usr/bin").join(binary),
+            prefix.join(binary),
+        )?;
+        Ok(said)
+    });
+    provided.with_context(|| format!("cannot get {binary}: put it on the PATH"))
 }
 
 /// A script of this version of an npm package. No install script runs.

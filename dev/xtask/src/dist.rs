@@ -5,15 +5,18 @@
 
 use crate::archive::{self, Content, Entry};
 use crate::image::{self, Processor};
+use crate::inventory::{self, Built};
+use crate::release;
 use crate::version::VERSION;
 use crate::workspace::{self, root, say};
-use crate::{release, sbom};
 use anyhow::Context as _;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// What users get from the repository, besides every Markdown page: the pages link to each other.
 const SHIPPED: [&str; 5] = ["LICENSE", "charts", "crds", "docs", "examples"];
+/// It states the binary's own default for the image, which the chart always overrides.
+const CLI_REFERENCE: &str = "docs/reference/cli.md";
 /// Each shell, and the file name under which it looks for a command's completions.
 const COMPLETIONS: [(&str, &str); 3] = [
     ("bash", "rocketmq.bash"),
@@ -82,19 +85,26 @@ pub(crate) fn run(words: &[&str]) -> anyhow::Result<bool> {
     };
     let mut files = sources()?;
     if let Some(place) = &options.registry {
-        name_published_image(&mut files, place)?;
+        name_published_image(&mut files, place);
     }
     // A binary for another processor cannot run here, and the scripts are the same for all.
     files.extend(completions(&binary_for(host)?)?);
+    let built = match options.program {
+        Some(_) => Built::Elsewhere,
+        None => Built::Here,
+    };
     for &processor in &options.processors {
         let path = binary_for(processor)?;
         let binary = read(&path)?;
         let checked = processor.check(&binary);
         checked.with_context(|| path.display().to_string())?;
         let name = format!("rocketmq-{VERSION}-{}", processor.target());
-        let bill = sbom::for_target(&processor.target())?;
-        workspace::write(&options.out.join(format!("{name}.cdx.json")), &bill)?;
-        files.insert("sbom.cdx.json".to_owned(), bill);
+        for (file, bytes) in inventory::documents(processor, built)? {
+            if file == inventory::SBOM {
+                workspace::write(&options.out.join(format!("{name}.cdx.json")), &bytes)?;
+            }
+            files.insert(file.to_owned(), bytes);
+        }
         let packed = pack(&name, &binary, &files)?;
         let file = format!("{name}.tar.gz");
         let checksum = format!("{}  {file}\n", archive::sha256(&packed));
@@ -141,15 +151,15 @@ fn without_source_links(page: &str) -> String {
         .collect()
 }
 
-/// Makes the charts, and the page that lists their defaults, name the image below `place`.
-fn name_published_image(files: &mut Files, place: &str) -> anyhow::Result<()> {
+/// Makes the charts, the examples and the manual name the image below `place`.
+fn name_published_image(files: &mut Files, place: &str) {
     for (path, bytes) in files {
-        if path.starts_with("charts/") || path == "docs/reference/chart-values.md" {
-            let text = std::str::from_utf8(bytes).with_context(|| format!("{path} is no text"))?;
+        if path != CLI_REFERENCE
+            && let Ok(text) = std::str::from_utf8(bytes)
+        {
             *bytes = release::with_image(text, place).into_bytes();
         }
     }
-    Ok(())
 }
 
 fn completions(binary: &Path) -> anyhow::Result<Files> {
@@ -231,9 +241,16 @@ mod tests {
     }
 
     #[test]
-    fn the_charts_of_a_published_archive_name_the_published_image() {
+    fn the_files_of_a_published_archive_name_the_published_image() {
         let mut files = sources().unwrap();
-        name_published_image(&mut files, "registry.example.com/mq").unwrap();
+        name_published_image(&mut files, "registry.example.com/mq");
+        let local = files
+            .iter()
+            .filter(|(_, bytes)| String::from_utf8_lossy(bytes).contains(image::DEFAULT_NAME));
+        assert_eq!(
+            local.map(|(path, _)| path).collect::<Vec<_>>(),
+            [CLI_REFERENCE]
+        );
         for chart in ["operator", "cluster"] {
             let values = std::str::from_utf8(&files[&format!("charts/{chart}/values.yaml")]);
             let values = values.unwrap();

@@ -13,6 +13,7 @@ mod charts;
 mod dist;
 mod fuzz;
 mod image;
+mod inventory;
 // Not by way of its crate, which every chore would then have to wait for.
 #[path = "../../../e2e/src/lanes.rs"]
 mod lanes;
@@ -20,7 +21,6 @@ mod release;
 #[path = "../../../e2e/benchmarks/src/results.rs"]
 #[allow(dead_code, reason = "only the harness makes results")]
 mod results;
-mod sbom;
 mod test;
 mod tidy;
 mod version;
@@ -39,7 +39,8 @@ usage: cargo xtask tidy
        cargo xtask version X.Y.Z
        cargo xtask image [--quick] [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
        cargo xtask dist [--arch amd64,arm64] [--program FILE] [--registry HOST/PATH] [--out DIR]
-       cargo xtask release HOST/PATH [--tag vVERSION] [--public] [--profile image-dev] [--program AMD64,ARM64]
+       cargo xtask notices DIR
+       cargo xtask release HOST/PATH [--key KEY] [--tag vVERSION] [--public] [--quick] [--profile image-dev] [--program AMD64,ARM64]
 
 tidy   layers, sizes, headers, names, ignored tests, generated files, versions, links, features, machine paths
 test   all Rust tests, a failover with real processes and, with a JDK and Maven, the official Java clients.
@@ -57,8 +58,11 @@ image  one static program as an OCI archive [target/image/rocketmq.tar] that doc
        --quick packs the unoptimised binary of cargo run instead, for trying on kind
 dist   the static binary with its examples, docs and shell completions, as
        rocketmq-VERSION-TARGET.tar.gz with a checksum file and an SBOM [target/dist]
+notices writes the license, the third-party notices and the SBOM that image and dist include
 release pushes the image for both processors to that registry, and the charts once every image that
-       they and the examples name can be pulled (with --public: by anybody); needs skopeo and helm";
+       they and the examples name can be pulled (with --public: by anybody); needs skopeo and helm.
+       It writes target/publish/install.yaml. --key signs all of them with cosign and attaches the SBOM.
+       --quick rehearses with the image of that option, in a registry on loopback";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -80,6 +84,7 @@ fn main() -> ExitCode {
         ["version", number] => version::set(number),
         ["image", options @ ..] => image::Options::parse(options).and_then(|o| image::run(&o)),
         ["dist", options @ ..] => dist::run(options),
+        ["notices", folder] if !folder.starts_with('-') => inventory::write(folder.as_ref()),
         ["release", registry, options @ ..] if !registry.starts_with('-') => {
             release::run(registry, options)
         }

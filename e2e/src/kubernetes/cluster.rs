@@ -50,24 +50,9 @@ pub(super) struct KubeCluster {
 impl KubeCluster {
     /// Gets a cluster with the product's image in its nodes.
     pub(super) fn ready(source: &Source) -> anyhow::Result<Self> {
-        let progress = Progress::start();
-        let folder = tempfile::tempdir().context("no temporary folder")?;
-        let program = crate::cluster::program()?.canonicalize()?;
-        std::os::unix::fs::symlink(program, folder.path().join("kubectl-rmq"))?;
-        let mut cluster = Self {
-            kubectl: PathBuf::new(),
-            helm: tools::helm()?,
-            kubeconfig: folder.path().join("kubeconfig"),
-            image: (IMAGE.to_owned(), VERSION.to_owned()),
-            nodes: Vec::new(),
-            api: None,
-            own: None,
-            docker_daemon: None,
-            folder,
-            progress,
-        };
+        let mut cluster = Self::new(IMAGE)?;
         match source {
-            Source::Own { keep } => cluster.start_own(*keep)?,
+            Source::Own { keep } => cluster.start_own(*keep, tools::image_archive()?)?,
             Source::Kind(name) => cluster.find_kind(name)?,
             Source::Given { kubeconfig, image } => {
                 cluster.kubectl = tools::own_kubectl()?;
@@ -78,14 +63,48 @@ impl KubeCluster {
                 cluster.image = (repository.to_owned(), tag.to_owned());
             }
         }
-        let (kubectl, kubeconfig) = (&cluster.kubectl, &cluster.kubeconfig);
-        let api = Api::start(kubectl, kubeconfig, cluster.folder.path(), progress)?;
-        cluster.api = Some(api);
-        Ok(cluster)
+        cluster.connect()
     }
 
-    fn start_own(&mut self, keep: bool) -> anyhow::Result<()> {
-        let shipped = tools::image_archive()?;
+    /// Starts a new cluster whose nodes have the product only as the image of this archive.
+    pub(super) fn with_only(repository: &str, archive: &Path) -> anyhow::Result<Self> {
+        let mut cluster = Self::new(repository)?;
+        cluster.start_own(false, Some(archive.to_owned()))?;
+        cluster.connect()
+    }
+
+    fn new(repository: &str) -> anyhow::Result<Self> {
+        let progress = Progress::start();
+        let folder = tempfile::tempdir().context("no temporary folder")?;
+        let program = crate::cluster::program()?.canonicalize()?;
+        std::os::unix::fs::symlink(program, folder.path().join("kubectl-rmq"))?;
+        Ok(Self {
+            kubectl: PathBuf::new(),
+            helm: tools::helm()?,
+            kubeconfig: folder.path().join("kubeconfig"),
+            image: (repository.to_owned(), VERSION.to_owned()),
+            nodes: Vec::new(),
+            api: None,
+            own: None,
+            docker_daemon: None,
+            folder,
+            progress,
+        })
+    }
+
+    fn connect(mut self) -> anyhow::Result<Self> {
+        let api = Api::start(
+            &self.kubectl,
+            &self.kubeconfig,
+            self.folder.path(),
+            self.progress,
+        )?;
+        self.api = Some(api);
+        Ok(self)
+    }
+
+    /// Without a `shipped` archive, the nodes get an image of the tested binary.
+    fn start_own(&mut self, keep: bool, shipped: Option<PathBuf>) -> anyhow::Result<()> {
         let mut daemon = Docker::ready(self.folder.path(), self.progress)?;
         if keep {
             daemon.keep();

@@ -21,6 +21,7 @@ mod own;
 mod pod;
 pub(crate) mod program;
 mod promises;
+pub(crate) mod release;
 mod rocketmq;
 mod skew;
 mod small_disk;

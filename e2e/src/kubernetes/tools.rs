@@ -4,7 +4,7 @@
 //! begins.
 
 use super::command;
-use crate::packages::on_path;
+use crate::packages;
 use anyhow::Context as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -88,23 +88,7 @@ pub(super) fn image_archive() -> anyhow::Result<Option<PathBuf>> {
     Ok(Some(archive))
 }
 
-/// `promtool` from the `PATH`, or else from Debian; conda-forge's Prometheus lacks it. The package is only
-/// unpacked, because installing it can start a server.
+/// conda-forge's Prometheus lacks `promtool`. Newer releases of Debian have a package for the tool alone.
 pub(super) fn promtool() -> anyhow::Result<PathBuf> {
-    let folder = workspace().join("target/packages/promtool");
-    let binary = on_path("promtool").unwrap_or_else(|| folder.join("promtool"));
-    if binary.exists() {
-        return Ok(binary);
-    }
-    on_path("apt-get").ok_or(super::NotHere("install promtool"))?;
-    std::fs::create_dir_all(&folder)?;
-    let scratch = tempfile::tempdir_in(&folder)?;
-    // Newer releases have a package for the tool alone. A new machine has no package lists yet.
-    let script = "get() { apt-get download promtool || apt-get download prometheus; }
-        { get || { apt-get update && get; }; } && dpkg-deb -x ./*.deb .";
-    let mut unpack = Command::new("sh");
-    unpack.args(["-c", script]).current_dir(scratch.path());
-    command::output(unpack, None).context("cannot get promtool: put it on the PATH")?;
-    std::fs::rename(scratch.path().join("usr/bin/promtool"), &binary)?;
-    Ok(binary)
+    packages::debian(&["promtool", "prometheus"], "promtool")
 }

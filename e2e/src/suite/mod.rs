@@ -136,6 +136,8 @@ pub enum Suite {
     MigrateOthers,
     /// The Helm charts, without a cluster.
     Charts,
+    /// A signed release in a registry on loopback, verified and installed on a new Kubernetes.
+    Release,
     /// Image, charts and operator on a real Kubernetes.
     Kubernetes,
     /// What must hold on Kubernetes for up to half an hour.
@@ -287,6 +289,7 @@ impl Suite {
             Self::Migrate => migration::tests(),
             Self::MigrateOthers => migration::other_tests(),
             Self::Charts => kubernetes::charts::tests(),
+            Self::Release => kubernetes::release::tests(),
             Self::Kubernetes | Self::KubernetesSoak => kubernetes::tests(self, "")?,
             _ => return Ok(None),
         }))
@@ -410,6 +413,7 @@ impl Suite {
             Self::Lifecycle => lifecycle::run(lifecycle::usual()?, chosen)?,
             Self::LifecycleOthers => lifecycle::run(lifecycle::others()?, chosen)?,
             Self::Charts => kubernetes::charts::run(chosen)?,
+            Self::Release => kubernetes::release::run(chosen)?,
             Self::Kubernetes | Self::KubernetesSoak => kubernetes::run(self, chosen)?,
             Self::KubernetesTools => kubernetes::prepare()?,
             _ if against != Against::Ours => anyhow::bail!("this suite tests only our servers"),

@@ -1,7 +1,7 @@
 //! `cargo xtask image`: the product as a container image, without a container daemon.
 //!
-//! **Invariant:** unless it is a quick one, the image holds one static program, and the same commit and
-//! toolchain give the same bytes. What stands in the archive is in `oci.rs`,
+//! **Invariant:** unless it is a quick one, the image holds one static program and its notices, and the same
+//! commit and toolchain give the same bytes. What stands in the archive is in `oci.rs`,
 //! what stands in the image in `layer.rs`. It publishes nothing.
 
 mod elf;
@@ -10,10 +10,13 @@ mod oci;
 mod processor;
 mod quick;
 
+use crate::inventory::{self, Built};
 use crate::version::VERSION;
 use crate::workspace::{self, root, say};
 use anyhow::Context as _;
+use layer::Contents;
 use oci::Description;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Instant;
@@ -84,7 +87,7 @@ impl Options {
 
 /// Writes the archive and says what to do with it.
 pub(crate) fn run(options: &Options) -> anyhow::Result<bool> {
-    let out = make(options)?;
+    let out = make(options)?.archive;
     if options.quick {
         say("this image is for trying; for production, leave out --quick");
     }
@@ -99,29 +102,34 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Builds the programs and writes the archive; gives its place.
-pub(crate) fn make(options: &Options) -> anyhow::Result<PathBuf> {
+/// An image that was written.
+#[derive(Debug)]
+pub(crate) struct Image {
+    pub(crate) archive: PathBuf,
+    pub(crate) digest: String,
+    /// The SBOM of each of its processors.
+    pub(crate) sboms: BTreeMap<&'static str, Vec<u8>>,
+}
+
+/// Builds the programs and writes the archive.
+pub(crate) fn make(options: &Options) -> anyhow::Result<Image> {
     let started = Instant::now();
     // First, for a build takes minutes.
     let description = describe(options.name.clone())?;
-    let (programs, libraries) = if options.quick {
+    let images = if options.quick {
         anyhow::ensure!(
             std::env::consts::OS == "linux",
             "--quick needs Linux; elsewhere, use the Dockerfile"
         );
-        let (program, libraries) = quick::files()?;
-        (
-            vec![(Processor::named(&options.arch)?.oci, program)],
-            libraries,
-        )
+        vec![quick::contents(Processor::named(&options.arch)?)?]
     } else {
-        (programs(options)?, layer::Libraries::new())
+        static_contents(options)?
     };
     let out = options
         .out
         .clone()
         .unwrap_or_else(|| root().join("target/image/rocketmq.tar"));
-    let archive = oci::archive(&description, &programs, &libraries)?;
+    let archive = oci::archive(&description, &images)?;
     let packed = archive.pulled;
     anyhow::ensure!(
         options.quick || options.profile != "image" || packed <= PULLED_BYTES_MAX,
@@ -137,11 +145,19 @@ pub(crate) fn make(options: &Options) -> anyhow::Result<PathBuf> {
         archive.bytes.len() as f64 / f64::from(1 << 20),
         started.elapsed().as_secs()
     ));
-    Ok(out)
+    let sboms = images.into_iter().filter_map(|mut contents| {
+        let sbom = contents.documents.remove(inventory::SBOM)?;
+        Some((contents.architecture, sbom))
+    });
+    Ok(Image {
+        archive: out,
+        digest: archive.digest,
+        sboms: sboms.collect(),
+    })
 }
 
-/// Every processor's name and program.
-fn programs(options: &Options) -> anyhow::Result<Vec<(&'static str, Vec<u8>)>> {
+/// Every processor's static program, with its notices.
+fn static_contents(options: &Options) -> anyhow::Result<Vec<Contents>> {
     let processors = options.arch.split(',').map(Processor::named);
     let processors = processors.collect::<anyhow::Result<Vec<_>>>()?;
     anyhow::ensure!(
@@ -149,7 +165,12 @@ fn programs(options: &Options) -> anyhow::Result<Vec<(&'static str, Vec<u8>)>> {
         "--program needs one file for each of {}, in that order",
         options.arch
     );
-    let mut programs = Vec::new();
+    let built = if options.programs.is_empty() {
+        Built::Here
+    } else {
+        Built::Elsewhere
+    };
+    let mut images = Vec::new();
     for (place, processor) in processors.into_iter().enumerate() {
         let program = match options.programs.get(place) {
             Some(program) => program.clone(),
@@ -160,20 +181,22 @@ fn programs(options: &Options) -> anyhow::Result<Vec<(&'static str, Vec<u8>)>> {
         elf::check_static(&bytes)
             .and_then(|()| processor.check(&bytes))
             .with_context(|| program.display().to_string())?;
-        programs.push((processor.oci, bytes));
+        images.push(Contents {
+            architecture: processor.oci,
+            program: bytes,
+            libraries: layer::Libraries::new(),
+            documents: inventory::documents(processor, built)?,
+        });
     }
-    Ok(programs)
+    Ok(images)
 }
 
 /// A static program of its own target folder's place, so that other builds keep what they built.
 pub(crate) fn build(profile: &str, processor: Processor) -> anyhow::Result<PathBuf> {
     let target = processor.target();
     let mut cargo = workspace::command(env!("CARGO"));
-    let linker = format!("CARGO_TARGET_{target}_LINKER")
-        .replace('-', "_")
-        .to_uppercase();
-    if processor.rust != std::env::consts::ARCH && std::env::var_os(&linker).is_none() {
-        cargo.env(linker, format!("{}-linux-gnu-gcc", processor.rust));
+    if !processor.is_host() {
+        cargo.env(processor.linker_variable(), processor.linker());
     }
     let status = cargo
         .args(["build", "--package", "rocketmq", "--bin", "rocketmq"])

@@ -1,11 +1,11 @@
 //! The archive: an OCI image layout in a tar, with the index that `docker load` reads beside it.
 //!
 //! **Invariant:** every blob's name is the SHA-256 of its bytes and every descriptor's size is its
-//! length. The bytes depend on the description and the programs alone.
+//! length. The bytes depend on the description and the contents alone.
 //!
 //! Formats: OCI image-spec 1.1 (image layout, manifest, configuration, annotations).
 
-use super::layer::{self, Libraries, USER};
+use super::layer::{self, Contents, USER};
 use crate::archive::{gzip, sha256};
 use anyhow::Context as _;
 use serde_json::{Value, json};
@@ -73,11 +73,10 @@ pub(super) fn tag(name: &str) -> anyhow::Result<&str> {
 fn image(
     blobs: &mut Blobs,
     description: &Description,
-    architecture: &str,
-    program: &[u8],
-    libraries: &Libraries,
+    contents: &Contents,
 ) -> anyhow::Result<(Value, Value)> {
-    let layer = layer::tar(program, libraries)?;
+    let architecture = contents.architecture;
+    let layer = layer::tar(contents)?;
     let config = config(description, architecture, &sha256(&layer))?;
     let config = blobs.add(CONFIG, serde_json::to_vec(&config)?);
     let layer = blobs.add(LAYER, gzip(&layer)?);
@@ -102,26 +101,14 @@ fn index(manifests: &[Value]) -> serde_json::Result<Vec<u8>> {
     serde_json::to_vec(&json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": manifests }))
 }
 
-/// Makes the archive of programs, each after the name of its processor. Of several, a docker that knows no
+/// Makes the archive with an image for each processor. Of several, a docker that knows no
 /// index takes the first.
-pub(super) fn archive(
-    description: &Description,
-    programs: &[(&str, impl AsRef<[u8]>)],
-    libraries: &Libraries,
-) -> anyhow::Result<Archive> {
+pub(super) fn archive(description: &Description, images: &[Contents]) -> anyhow::Result<Archive> {
     let tag = tag(&description.name)?;
     let mut blobs = Blobs::default();
-    let (manifests, docker): (Vec<Value>, Vec<Value>) = programs
+    let (manifests, docker): (Vec<Value>, Vec<Value>) = images
         .iter()
-        .map(|(processor, program)| {
-            image(
-                &mut blobs,
-                description,
-                processor,
-                program.as_ref(),
-                libraries,
-            )
-        })
+        .map(|contents| image(&mut blobs, description, contents))
         .collect::<anyhow::Result<_>>()?;
     let docker = docker.first().context("no program")?;
     let pulled = blobs.0.values().map(Vec::len).max().unwrap_or_default();
@@ -225,8 +212,16 @@ mod tests {
         }
     }
 
+    fn contents(architecture: &'static str, program: &[u8]) -> Contents {
+        Contents {
+            architecture,
+            program: program.to_vec(),
+            ..Contents::default()
+        }
+    }
+
     fn archive(description: &Description, program: &[u8]) -> anyhow::Result<Archive> {
-        super::archive(description, &[("amd64", program)], &Libraries::new())
+        super::archive(description, &[contents("amd64", program)])
     }
 
     fn files(archive: &[u8]) -> BTreeMap<String, Vec<u8>> {
@@ -297,11 +292,8 @@ mod tests {
     #[test]
     fn one_name_leads_every_processor_to_its_own_program() {
         let programs = [("amd64", b"one"), ("arm64", b"two")];
-        let outer = files(
-            &super::archive(&description(), &programs, &Libraries::new())
-                .unwrap()
-                .bytes,
-        );
+        let images = programs.map(|(processor, program)| contents(processor, program));
+        let outer = files(&super::archive(&description(), &images).unwrap().bytes);
         let named = &json_of(&outer["index.json"])["manifests"][0];
         assert_eq!(named["mediaType"], INDEX);
         let index = json_of(blob(&outer, named));
@@ -311,7 +303,7 @@ mod tests {
             let manifest = json_of(blob(&outer, entry));
             let config = json_of(blob(&outer, &manifest["config"]));
             assert_eq!(config["architecture"], processor);
-            let layer = gzip(&layer::tar(program, &Libraries::new()).unwrap()).unwrap();
+            let layer = gzip(&layer::tar(&contents(processor, program)).unwrap()).unwrap();
             assert_eq!(blob(&outer, &manifest["layers"][0]), layer);
         }
     }

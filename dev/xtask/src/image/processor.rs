@@ -3,6 +3,7 @@
 //! **Invariant:** an image names the processor of its program, whatever computer made it.
 
 use anyhow::Context as _;
+use std::ffi::OsString;
 
 /// Where an ELF file says what it runs on.
 const MACHINE_AT: usize = 18;
@@ -49,6 +50,25 @@ impl Processor {
     /// Its Rust target.
     pub(crate) fn target(self) -> String {
         format!("{}-unknown-linux-gnu", self.rust)
+    }
+
+    /// The variable by which Cargo is given its linker.
+    pub(super) fn linker_variable(self) -> String {
+        let name = format!("CARGO_TARGET_{}_LINKER", self.target());
+        name.replace('-', "_").to_uppercase()
+    }
+
+    pub(super) fn is_host(self) -> bool {
+        self.rust == std::env::consts::ARCH
+    }
+
+    /// The C compiler that links for it, and so chooses the C library.
+    pub(crate) fn linker(self) -> OsString {
+        match std::env::var_os(self.linker_variable()) {
+            Some(linker) => linker,
+            None if self.is_host() => "cc".into(),
+            None => format!("{}-linux-gnu-gcc", self.rust).into(),
+        }
     }
 
     /// An error unless this ELF program runs on it.

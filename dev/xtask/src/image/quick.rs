@@ -2,12 +2,14 @@
 //!
 //! **Invariant:** nothing is compiled that `cargo run` has compiled already.
 
-use super::layer::Libraries;
+use super::Processor;
+use super::layer::{Contents, Libraries};
+use crate::inventory::{self, Built};
 use crate::workspace;
 use anyhow::Context as _;
 
-/// The binary and its libraries.
-pub(super) fn files() -> anyhow::Result<(Vec<u8>, Libraries)> {
+/// The binary, its libraries and their notices.
+pub(super) fn contents(host: Processor) -> anyhow::Result<Contents> {
     let built = workspace::build_binary()?;
     // Symbols are much of its size.
     let stripped = built.with_extension("stripped");
@@ -20,5 +22,10 @@ pub(super) fn files() -> anyhow::Result<(Vec<u8>, Libraries)> {
             libraries.insert(path.to_owned(), read(word)?);
         }
     }
-    Ok((read(&stripped)?, libraries))
+    Ok(Contents {
+        architecture: host.oci,
+        program: read(&stripped)?,
+        libraries,
+        documents: inventory::documents(host, Built::Here)?,
+    })
 }

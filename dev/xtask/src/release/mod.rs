@@ -1,29 +1,43 @@
-//! `cargo xtask release`: the image and the charts into a registry.
+//! `cargo xtask release`: the image and the charts into a registry, their signatures, and `install.yaml`.
 //!
 //! **Invariant:** no chart is published before every image that charts and examples name was pulled for
 //! every processor. What can be found wrong without a registry is found before anything is pushed.
 
+mod install;
 mod named;
 mod registry;
+mod sign;
 
-use crate::image::{self, DEFAULT_NAME, PROCESSORS};
+use crate::image::{self, DEFAULT_NAME, Image, PROCESSORS};
+use crate::inventory;
 use crate::version::{self, VERSION};
 use crate::workspace::{self, output, root, say};
 use anyhow::Context as _;
+use sign::Key;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 pub(crate) use registry::check_place;
 
-/// Folders of `charts/`, each after those that it needs.
-const CHARTS: [&str; 3] = ["operator-crds", "operator", "cluster"];
 /// The oldest that the charts take.
 const KUBERNETES: &str = "--kube-version=1.30.0";
+
+/// A packed chart.
+#[derive(Debug)]
+struct Chart {
+    name: String,
+    /// The path of its file.
+    package: String,
+}
 
 /// What it was told after the registry.
 #[derive(Debug, Default)]
 struct Options<'a> {
     /// Whether images must be there for those who have no login.
     public: bool,
+    /// Whether it is a rehearsal with the dev build, for this host's processor only.
+    quick: bool,
+    key: Option<Key>,
     /// Words for `cargo xtask image`.
     image: Vec<&'a str>,
 }
@@ -36,6 +50,8 @@ impl<'a> Options<'a> {
             let mut value = || words.next().context(format!("{option} needs a value"));
             match option {
                 "--public" => options.public = true,
+                "--quick" => options.quick = true,
+                "--key" => options.key = Some(Key::parse(value()?)?),
                 "--profile" | "--program" => options.image.extend([option, value()?]),
                 "--tag" => {
                     let tag = value()?;
@@ -45,24 +61,30 @@ impl<'a> Options<'a> {
                     );
                 }
                 _ => anyhow::bail!(
-                    "release {option}: there are --tag, --public, --profile and --program"
+                    "release {option}: there are --key, --tag, --public, --quick, --profile and --program"
                 ),
             }
         }
         Ok(options)
     }
+
+    fn check_place(&self, place: &str) -> anyhow::Result<()> {
+        anyhow::ensure!(
+            !self.quick || registry::is_loopback(place),
+            "--quick makes an unoptimised image for one processor: name a registry on loopback, or leave it out"
+        );
+        check_place(place)
+    }
 }
 
 /// Publishes below `place`, such as `registry.example.com/mq`.
 pub(crate) fn run(place: &str, words: &[&str]) -> anyhow::Result<bool> {
-    let Options {
-        public,
-        image: mut words,
-    } = Options::parse(words)?;
-    check_place(place)?;
+    let options = Options::parse(words)?;
+    options.check_place(place)?;
     if let Some(finding) = version::check(VERSION)?.first() {
         anyhow::bail!("{finding}");
     }
+    inventory::check_host()?;
     output("skopeo", &["--version"])?;
     let folder = root().join("target/publish");
     if folder.exists() {
@@ -70,37 +92,100 @@ pub(crate) fn run(place: &str, words: &[&str]) -> anyhow::Result<bool> {
     }
     let folder = folder.to_string_lossy();
 
-    let (mut packages, mut manifests) = (Vec::new(), Vec::new());
-    for chart in CHARTS {
-        let package = package(chart, place, &folder)?;
-        manifests.push(output("helm", &["template", KUBERNETES, &package])?);
-        packages.push(package);
+    let crds = package("operator-crds", place, &folder)?;
+    let operator = package("operator", place, &folder)?;
+    let install_file = format!("{folder}/install.yaml");
+    workspace::write(
+        install_file.as_ref(),
+        install::manifest(&crds, &operator)?.as_bytes(),
+    )?;
+    // Each after those that it needs.
+    let charts = [crds, operator, package("cluster", place, &folder)?];
+    let images = named_images(&charts)?;
+    let repository = format!("{place}/rocketmq");
+    let name = format!("{repository}:{VERSION}");
+    anyhow::ensure!(images.contains(&name), "no chart names {name}: {images:?}");
+    // Before the long build, so that a wrong key or password shows at once.
+    match &options.key {
+        Some(key) => key.sign_file(&install_file)?,
+        None => eprintln!("warning: without --key, nothing is signed and no SBOM is attached"),
+    }
+
+    let image = build_image(&options, &name, &folder)?;
+    let archive = image.archive.to_string_lossy();
+    say(&format!("pushing {name}"));
+    if let Some(key) = &options.key {
+        // The tag comes last, so that an interrupted run never leaves it on an unsigned image.
+        registry::push_image(&archive, &format!("{repository}@{}", image.digest))?;
+        sign_image(key, &image, &repository, &folder)?;
+    }
+    registry::push_image(&archive, &name)?;
+    for name in &images {
+        for processor in image.sboms.keys() {
+            registry::pull(name, processor, options.public, &format!("{folder}/pulled"))
+                .with_context(|| {
+                    format!("no chart is published: {name} cannot be pulled for {processor}")
+                })?;
+            say(&format!("{name} is there for {processor}"));
+        }
+    }
+    for chart in &charts {
+        publish_chart(chart, place, options.key.as_ref())?;
+    }
+    say(&format!("{install_file} installs this release"));
+    Ok(true)
+}
+
+/// The images that the charts and the examples need.
+fn named_images(charts: &[Chart]) -> anyhow::Result<BTreeSet<String>> {
+    let mut manifests = Vec::new();
+    for chart in charts {
+        manifests.push(output("helm", &["template", KUBERNETES, &chart.package])?);
     }
     for example in named::examples()? {
         manifests.extend(workspace::text(&example)?);
     }
-    let images = named::images(&manifests.join("\n---\n"))?;
-    let name = format!("{place}/rocketmq:{VERSION}");
-    anyhow::ensure!(images.contains(&name), "no chart names {name}: {images:?}");
+    named::images(&manifests.join("\n---\n"))
+}
 
-    let processors = PROCESSORS.map(|processor| processor.oci);
-    let (all, archive) = (processors.join(","), format!("{folder}/rocketmq.tar"));
-    words.extend(["--arch", &all, "--name", &name, "--out", &archive]);
-    image::make(&image::Options::parse(&words)?)?;
-    registry::push_image(&archive, &name)?;
-    for image in &images {
-        for processor in processors {
-            registry::pull(image, processor, public, &format!("{folder}/pulled")).with_context(
-                || format!("no chart is published: {image} cannot be pulled for {processor}"),
-            )?;
-            say(&format!("{image} is there for {processor}"));
-        }
+fn build_image(options: &Options<'_>, name: &str, folder: &str) -> anyhow::Result<Image> {
+    let processors = PROCESSORS.map(|processor| processor.oci).join(",");
+    let archive = format!("{folder}/rocketmq.tar");
+    let mut words = options.image.clone();
+    words.extend(["--name", name, "--out", &archive]);
+    if options.quick {
+        words.push("--quick");
+    } else {
+        words.extend(["--arch", &processors]);
     }
-    for package in packages {
-        registry::push_chart(&package, place)?;
-        say(&format!("{package} is in oci://{place}/charts"));
+    image::make(&image::Options::parse(&words)?)
+}
+
+fn sign_image(key: &Key, image: &Image, repository: &str, folder: &str) -> anyhow::Result<()> {
+    key.sign(repository, &image.digest)?;
+    for (processor, sbom) in &image.sboms {
+        let file = format!("{folder}/rocketmq-{processor}.cdx.json");
+        workspace::write(file.as_ref(), sbom)?;
+        key.attach_sbom(repository, &image.digest, &file)?;
     }
-    Ok(true)
+    say(&format!(
+        "{repository}@{} is signed and has its SBOM",
+        image.digest
+    ));
+    Ok(())
+}
+
+fn publish_chart(chart: &Chart, place: &str, key: Option<&Key>) -> anyhow::Result<()> {
+    say(&format!("pushing the chart {}", chart.name));
+    registry::push_chart(&chart.package, place)?;
+    if let Some(key) = key {
+        let repository = format!("{place}/charts/{}", chart.name);
+        let package = std::fs::read(&chart.package)?;
+        let digest = registry::chart_digest(&format!("{repository}:{VERSION}"), &package)?;
+        key.sign(&repository, &digest)?;
+    }
+    say(&format!("{} is in oci://{place}/charts", chart.package));
+    Ok(())
 }
 
 /// `text` with the image that is published below `place` instead of the local one.
@@ -109,7 +194,7 @@ pub(crate) fn with_image(text: &str, place: &str) -> String {
 }
 
 /// Packs a copy of a chart that names what is published in place of what lies in the sources.
-fn package(chart: &str, place: &str, folder: &str) -> anyhow::Result<String> {
+fn package(chart: &str, place: &str, folder: &str) -> anyhow::Result<Chart> {
     let (source, copy) = (Path::new("charts").join(chart), format!("{folder}/{chart}"));
     for file in workspace::files()? {
         let Ok(inside) = file.strip_prefix(&source) else {
@@ -124,13 +209,24 @@ fn package(chart: &str, place: &str, folder: &str) -> anyhow::Result<String> {
         }
         workspace::write(&Path::new(&copy).join(inside), text.as_bytes())?;
     }
+    std::fs::copy(root().join("LICENSE"), format!("{copy}/LICENSE"))
+        .context("cannot copy LICENSE")?;
     output("helm", &["package", &copy, "--destination", folder])?;
-    Ok(format!("{folder}/rocketmq-{chart}-{VERSION}.tgz"))
+    let name = format!("rocketmq-{chart}");
+    let package = format!("{folder}/{name}-{VERSION}.tgz");
+    Ok(Chart { name, package })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_quick_image_goes_to_no_registry_outside_this_host() {
+        let options = Options::parse(&["--quick"]).unwrap();
+        assert!(options.check_place("127.0.0.1:5000/mq").is_ok());
+        assert!(options.check_place("registry.example.com/mq").is_err());
+    }
 
     #[test]
     fn the_tag_of_another_version_and_a_choice_of_processors_are_refused() {

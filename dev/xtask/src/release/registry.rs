@@ -2,7 +2,9 @@
 //!
 //! **Invariant:** only a registry on loopback is spoken to without TLS.
 
+use crate::archive::sha256;
 use crate::workspace::output;
+use serde_json::Value;
 use std::net::SocketAddr;
 
 const COPY: [&str; 2] = ["copy", "--retry-times=3"];
@@ -11,7 +13,7 @@ fn host(name: &str) -> &str {
     name.split_once('/').map_or(name, |(host, _)| host)
 }
 
-fn is_loopback(name: &str) -> bool {
+pub(super) fn is_loopback(name: &str) -> bool {
     let host = host(name);
     host.starts_with("localhost:")
         || host
@@ -60,9 +62,36 @@ pub(super) fn push_chart(package: &str, place: &str) -> anyhow::Result<()> {
     output("helm", &words).map(|_| ())
 }
 
+/// The digest of a pushed chart. Its tag could have moved since, so it must still lead to `package`.
+pub(super) fn chart_digest(name: &str, package: &[u8]) -> anyhow::Result<String> {
+    let from = format!("docker://{name}");
+    let mut words = vec!["inspect", "--raw", &from];
+    words.extend(is_loopback(name).then_some("--tls-verify=false"));
+    let manifest = output("skopeo", &words)?;
+    anyhow::ensure!(
+        holds_only(&serde_json::from_str(&manifest)?, package),
+        "{name} is not the chart that was just pushed: check who else writes to that registry"
+    );
+    Ok(format!("sha256:{}", sha256(manifest.as_bytes())))
+}
+
+fn holds_only(manifest: &Value, package: &[u8]) -> bool {
+    let layers = manifest["layers"].as_array().map(Vec::as_slice);
+    matches!(layers, Some([layer]) if layer["digest"] == format!("sha256:{}", sha256(package)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_chart_with_other_or_further_contents_is_not_ours() {
+        let layer = serde_json::json!({ "digest": format!("sha256:{}", sha256(b"ours")) });
+        let manifest = |count| serde_json::json!({ "layers": vec![&layer; count] });
+        assert!(holds_only(&manifest(1), b"ours"));
+        assert!(!holds_only(&manifest(1), b"other"));
+        assert!(!holds_only(&manifest(2), b"ours"));
+    }
 
     #[test]
     fn a_host_that_only_looks_like_loopback_gets_tls() {

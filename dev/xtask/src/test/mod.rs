@@ -162,6 +162,9 @@ const KUBERNETES: Step = Step::own_suite("Kubernetes", "kubernetes").in_turn(Tur
 /// Half an hour and more, so in no run of everything.
 const KUBERNETES_SOAK: Step =
     Step::own_suite("soaks on Kubernetes", "kubernetes-soak").in_turn(Turn::Exclusive);
+const RELEASE: Step = Step::own_suite("rehearsal of a release", "release")
+    .in_turn(Turn::Exclusive)
+    .with(&[("E2E_PATIENCE", "3")]);
 /// Made ahead, while other suites wait for their servers.
 const NODE_PARTS: Step =
     Step::own_suite("tools for Kubernetes", "kubernetes-tools").in_turn(Turn::Background);
@@ -242,6 +245,7 @@ const REST: &[Step] = &[
     STALLS,
     KUBERNETES_ALL,
     KUBERNETES_IPV6,
+    RELEASE,
     IMAGE,
 ];
 
@@ -304,6 +308,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "lite" => &[PROGRAMS, LITE, LITE_OTHERS, LITE_LIMITS, SWAP_LIGHT],
         "migrate" => &[PROGRAMS, MIGRATE, MIGRATE_OTHERS],
         "simulation" => &[SIMULATION],
+        "release" => &[PROGRAMS, RELEASE],
         "charts" => &[PROGRAMS, CHARTS],
         // Charts first: they need no cluster, and what is wrong with them would be wrong there too.
         "kubernetes" if given_image() => &[PROGRAMS, CHARTS, KUBERNETES],
@@ -312,7 +317,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, stalls, large, upgrade, archive, retention, \
-             lifecycle, quotas, order, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, charts, kubernetes, kubernetes-soak, ci, rest and all"
+             lifecycle, quotas, order, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, release, charts, kubernetes, kubernetes-soak, ci, rest and all"
         ),
     };
     Ok(steps.to_vec())
@@ -451,6 +456,9 @@ fn provide(steps: &[Step]) -> anyhow::Result<()> {
     }
     if steps.contains(&FAILOVER_NETWORK) {
         needs::offer_network();
+    }
+    if steps.contains(&RELEASE) {
+        needs::offer_release();
     }
     if steps.contains(&KUBERNETES_ALL) || steps.contains(&KUBERNETES_CORE) {
         needs::offer_cluster();

@@ -88,6 +88,12 @@ const FAKETIME: Need = Need {
     arguments: &["-f", "+0", "true"],
     debian_package: "faketime",
 };
+const SKOPEO: Need = Need {
+    what: "skopeo",
+    program: "skopeo",
+    arguments: &["--version"],
+    debian_package: "skopeo",
+};
 
 const IP: Need = Need {
     what: "iproute2",
@@ -111,6 +117,12 @@ pub(super) fn offer_network() {
 /// Installs what a cluster needs, where it may. Otherwise the Kubernetes steps fail, and the others still run.
 pub(super) fn offer_cluster() {
     offer(&[&GO, &DOCKER, &DOCKERD, &MMDEBSTRAP, &FAKETIME]);
+}
+
+/// The same for the rehearsal of a release.
+pub(super) fn offer_release() {
+    offer_cluster();
+    offer(&[&SKOPEO]);
 }
 
 fn offer(wanted: &[&Need]) {

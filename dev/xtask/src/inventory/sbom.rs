@@ -1,9 +1,10 @@
 //! The software bill of materials of the `rocketmq` binary, in CycloneDX 1.5.
 //!
-//! **Invariant:** it lists the crates that are linked into the binary of one target, and holds no
-//! time or path, so the same sources give the same bytes.
+//! **Invariant:** it lists the libraries that are linked into the binary of one target, and holds no
+//! time or path, so the same sources and toolchain give the same bytes.
 
-use crate::workspace::{self, root};
+use super::toolchain::Library;
+use crate::workspace;
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,8 +49,8 @@ impl Crate<'_> {
     }
 }
 
-/// The document for a target triple.
-pub(crate) fn for_target(target: &str) -> anyhow::Result<Vec<u8>> {
+/// The crates that are linked for a target triple, as [`Graph::parse`] reads them.
+pub(super) fn cargo_tree(target: &str) -> anyhow::Result<String> {
     // `cargo metadata` would add the features, and so the crates, that only tests turn on.
     let arguments = [
         "tree",
@@ -61,10 +62,7 @@ pub(crate) fn for_target(target: &str) -> anyhow::Result<Vec<u8>> {
         "--target",
         target,
     ];
-    let tree = workspace::output(env!("CARGO"), &arguments)?;
-    let lock =
-        std::fs::read_to_string(root().join("Cargo.lock")).context("cannot read Cargo.lock")?;
-    Ok(serde_json::to_vec_pretty(&document(&tree, &lock)?)?)
+    workspace::output(env!("CARGO"), &arguments)
 }
 
 /// Reads `DEPTH|LICENSE|NAME vVERSION …`.
@@ -83,36 +81,84 @@ fn parse_line(line: &str) -> Option<(usize, Crate<'_>)> {
     ))
 }
 
-fn document(tree: &str, lock: &str) -> anyhow::Result<Value> {
-    let mut graph: BTreeMap<Crate<'_>, BTreeSet<String>> = BTreeMap::new();
-    let mut ancestors: Vec<Crate<'_>> = Vec::new();
-    for line in tree.lines() {
-        let (depth, found) = parse_line(line)
-            .with_context(|| format!("unexpected line from `cargo tree`: {line}"))?;
-        ancestors.truncate(depth);
-        if let Some(parent) = ancestors.last() {
-            graph.entry(*parent).or_default().insert(found.reference());
+/// The crates of the binary.
+#[derive(Debug)]
+pub(super) struct Graph<'a> {
+    binary: Crate<'a>,
+    /// The references of each crate's direct dependencies.
+    needs: BTreeMap<Crate<'a>, BTreeSet<String>>,
+}
+
+impl<'a> Graph<'a> {
+    pub(super) fn parse(tree: &'a str) -> anyhow::Result<Self> {
+        let mut needs: BTreeMap<Crate<'_>, BTreeSet<String>> = BTreeMap::new();
+        let mut ancestors: Vec<Crate<'_>> = Vec::new();
+        for line in tree.lines() {
+            let (depth, found) = parse_line(line)
+                .with_context(|| format!("unexpected line from `cargo tree`: {line}"))?;
+            ancestors.truncate(depth);
+            if let Some(parent) = ancestors.last() {
+                needs.entry(*parent).or_default().insert(found.reference());
+            }
+            needs.entry(found).or_default();
+            ancestors.push(found);
         }
-        graph.entry(found).or_default();
-        ancestors.push(found);
+        let binary = *ancestors.first().context("`cargo tree` printed nothing")?;
+        Ok(Self { binary, needs })
     }
-    let binary = ancestors.first().context("`cargo tree` printed nothing")?;
-    let libraries = graph.keys().filter(|found| *found != binary);
-    let components: Vec<Value> = libraries
+
+    pub(super) fn has(&self, name: &str, version: &str) -> bool {
+        let mut crates = self.needs.keys();
+        crates.any(|found| found.name == name && found.version == version)
+    }
+}
+
+fn toolchain_component(library: &Library) -> Value {
+    let mut component = json!({
+        "type": "library",
+        "bom-ref": library.name,
+        "name": library.name,
+        "description": format!("Source: {}", library.source),
+        "licenses": [{ "expression": library.license }],
+    });
+    if let Some(version) = &library.version {
+        component["version"] = json!(version);
+    }
+    if let Some(purl) = &library.purl {
+        component["purl"] = json!(purl);
+    }
+    component
+}
+
+pub(super) fn document(
+    graph: &Graph<'_>,
+    lock: &str,
+    toolchain: &[Library],
+    target: &str,
+) -> Value {
+    let crates = graph.needs.keys().filter(|found| **found != graph.binary);
+    let components: Vec<Value> = crates
         .map(|found| found.component("library", lock))
+        .chain(toolchain.iter().map(toolchain_component))
         .collect();
-    let dependencies: Vec<Value> = graph
+    let mut needs = graph.needs.clone();
+    let of_binary = needs.entry(graph.binary).or_default();
+    of_binary.extend(toolchain.iter().map(|library| library.name.to_owned()));
+    let dependencies: Vec<Value> = needs
         .iter()
         .map(|(found, needs)| json!({ "ref": found.reference(), "dependsOn": needs }))
         .collect();
-    Ok(json!({
+    json!({
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",
         "version": 1,
-        "metadata": { "component": binary.component("application", lock) },
+        "metadata": {
+            "component": graph.binary.component("application", lock),
+            "properties": [{ "name": "target", "value": target }],
+        },
         "components": components,
         "dependencies": dependencies,
-    }))
+    })
 }
 
 #[cfg(test)]
@@ -125,7 +171,7 @@ mod tests {
             "0|MIT|app v1.0.0 (/checkout)\n1|MIT/Zlib|a v2.0.0\n2|ISC|b v3.0.0\n1|ISC|b v3.0.0 (*)";
         let lock = "[[package]]\nname = \"a\"\nversion = \"1.0.0\"\nchecksum = \"01\"\n\
                     [[package]]\nname = \"a\"\nversion = \"2.0.0\"\nchecksum = \"02\"\n";
-        let bom = document(tree, lock).unwrap();
+        let bom = document(&Graph::parse(tree).unwrap(), lock, &[], "triple");
         assert_eq!(bom["components"].as_array().unwrap().len(), 2);
         let first = &bom["components"][0];
         assert_eq!(first["purl"], "pkg:cargo/a@2.0.0");

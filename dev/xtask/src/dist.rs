@@ -8,7 +8,7 @@ use crate::image::{self, Processor};
 use crate::inventory::{self, Built};
 use crate::release;
 use crate::version::VERSION;
-use crate::workspace::{self, root, say};
+use crate::workspace::{self, read, root, say};
 use anyhow::Context as _;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -114,10 +114,6 @@ pub(crate) fn run(words: &[&str]) -> anyhow::Result<bool> {
         say(&out.display().to_string());
     }
     Ok(true)
-}
-
-fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
-    std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
 
 fn is_page(path: &Path) -> bool {

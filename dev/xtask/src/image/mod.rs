@@ -176,8 +176,7 @@ fn static_contents(options: &Options) -> anyhow::Result<Vec<Contents>> {
             Some(program) => program.clone(),
             None => build(&options.profile, processor)?,
         };
-        let bytes = std::fs::read(&program)
-            .with_context(|| format!("cannot read {}", program.display()))?;
+        let bytes = workspace::read(&program)?;
         elf::check_static(&bytes)
             .and_then(|()| processor.check(&bytes))
             .with_context(|| program.display().to_string())?;

@@ -6,7 +6,6 @@ use super::Processor;
 use super::layer::{Contents, Libraries};
 use crate::inventory::{self, Built};
 use crate::workspace;
-use anyhow::Context as _;
 
 /// The binary, its libraries and their notices.
 pub(super) fn contents(host: Processor) -> anyhow::Result<Contents> {
@@ -15,7 +14,7 @@ pub(super) fn contents(host: Processor) -> anyhow::Result<Contents> {
     let stripped = built.with_extension("stripped");
     let (built, stripped) = (built.to_string_lossy(), stripped.to_string_lossy());
     workspace::output("strip", &["-o", &stripped, &built])?;
-    let read = |path: &str| std::fs::read(path).with_context(|| format!("cannot read {path}"));
+    let read = |path: &str| workspace::read(path.as_ref());
     let mut libraries = Libraries::new();
     for word in workspace::output("ldd", &[&built])?.split_whitespace() {
         if let Some(path) = word.strip_prefix('/') {

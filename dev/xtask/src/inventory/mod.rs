@@ -9,7 +9,6 @@ mod toolchain;
 
 use crate::image::Processor;
 use crate::workspace::{self, root};
-use anyhow::Context as _;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -54,7 +53,7 @@ pub(crate) fn documents(processor: Processor, built: Built) -> anyhow::Result<Do
 
 /// Some license files are in Latin-1.
 fn read(path: &Path) -> anyhow::Result<String> {
-    let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let bytes = workspace::read(path)?;
     Ok(String::from_utf8(bytes)
         .unwrap_or_else(|error| error.into_bytes().into_iter().map(char::from).collect()))
 }

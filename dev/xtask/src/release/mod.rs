@@ -180,7 +180,7 @@ fn publish_chart(chart: &Chart, place: &str, key: Option<&Key>) -> anyhow::Resul
     registry::push_chart(&chart.package, place)?;
     if let Some(key) = key {
         let repository = format!("{place}/charts/{}", chart.name);
-        let package = std::fs::read(&chart.package)?;
+        let package = workspace::read(chart.package.as_ref())?;
         let digest = registry::chart_digest(&format!("{repository}:{VERSION}"), &package)?;
         key.sign(&repository, &digest)?;
     }

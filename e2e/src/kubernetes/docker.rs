@@ -69,6 +69,11 @@ pub(super) fn docker(words: &[&str]) -> anyhow::Result<String> {
     command::output(command, None).map(|text| text.trim().to_owned())
 }
 
+/// The host's id of a container's first process, through which its namespaces can be entered.
+pub(super) fn process_id(container: &str) -> anyhow::Result<u32> {
+    Ok(docker(&["inspect", "-f", "{{.State.Pid}}", container])?.parse()?)
+}
+
 /// Puts an archive into the store of a node's containerd.
 pub(super) fn load_into_node(node: &str, archive: &Path) -> anyhow::Result<()> {
     let file = std::fs::File::open(archive)?;

@@ -6,7 +6,7 @@ use super::super::Found;
 use super::super::cluster::KubeCluster;
 use super::super::command::until;
 use super::super::container::Container;
-use super::super::docker::docker;
+use super::super::docker::process_id;
 use super::super::operator;
 use super::super::rocketmq::{CHANGE, RocketMq};
 use super::crowd::{lives, memory_limit};
@@ -100,7 +100,7 @@ fn at_broker<T: Send>(
         size: Size::divided_by(1)?,
     };
     let node = kube.nodes().last().context("the cluster has no node")?;
-    let pid = docker(&["inspect", "-f", "{{.State.Pid}}", node])?;
+    let pid = process_id(node)?;
     let network = File::open(format!("/proc/{pid}/ns/net"))?;
     let inside = || {
         move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;

@@ -4,7 +4,7 @@
 //! pods reach each other. The clients know only the old NameServer.
 
 use super::super::cluster::KubeCluster;
-use super::super::docker::{docker, is_root};
+use super::super::docker::{is_root, process_id};
 use super::super::own::address;
 use super::super::rocketmq::{CHANGE, RocketMq, is};
 use super::super::{Found, NotHere, operator};
@@ -30,7 +30,7 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     let node = kube.nodes().first().context("no node")?;
     let network = Network {
         ip: address(node)?,
-        of: Some(docker(&["inspect", "-f", "{{.State.Pid}}", node])?.parse()?),
+        of: Some(process_id(node)?),
     };
     let folder = tempfile::tempdir()?;
     let name_server = Server::name_server(Release::V4_9, network.clone(), folder.path())?;

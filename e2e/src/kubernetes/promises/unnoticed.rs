@@ -5,7 +5,7 @@
 
 use super::super::cluster::KubeCluster;
 use super::super::command::timeout;
-use super::super::docker::{docker, is_root};
+use super::super::docker::{is_root, process_id};
 use super::super::outage::Outage;
 use super::super::rocketmq::CHANGE;
 use super::super::{Found, NotHere};
@@ -97,11 +97,10 @@ pub(super) fn endpoints(group: &Group<'_>) -> anyhow::Result<Endpoints> {
         anyhow::Ok(addresses.join(";"))
     };
     let control_plane = group.cluster.kube.nodes().first().context("no node")?;
-    let pid = docker(&["inspect", "-f", "{{.State.Pid}}", control_plane])?;
     Ok(Endpoints {
         name_servers: addresses("namesrv", 9876)?,
         proxy: addresses("proxy", 8081)?,
-        network_of: Some(pid.parse()?),
+        network_of: Some(process_id(control_plane)?),
     })
 }
 

@@ -4,7 +4,7 @@ use super::super::{gateway, replicas::Group};
 use super::{Background, define_optional_kinds, owned, text};
 use crate::kubernetes::cluster::KubeCluster;
 use crate::kubernetes::rocketmq::{CHANGE, READY, RocketMq, SPREAD};
-use crate::kubernetes::{Found, api::path_of, command, docker::docker, own::is_ipv6, tools};
+use crate::kubernetes::{Found, api::path_of, command, docker::process_id, own::is_ipv6, tools};
 use crate::poll::until_done;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
@@ -191,7 +191,7 @@ fn rocketmq(words: &[&str]) -> anyhow::Result<Command> {
 /// Runs a command of the host in the network namespace of a node.
 pub(super) fn on_node(kube: &KubeCluster, command: &Command) -> anyhow::Result<Command> {
     let node = kube.nodes().last().context("the cluster has no node")?;
-    let pid = docker(&["inspect", "-f", "{{.State.Pid}}", node])?;
+    let pid = process_id(node)?.to_string();
     let mut entered = Command::new("nsenter");
     entered.args(["--net", "--target", &pid, "--"]);
     entered.arg(command.get_program()).args(command.get_args());

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::kubernetes::cluster::KubeCluster;
 use crate::kubernetes::container::Container;
-use crate::kubernetes::docker::{docker, is_root};
+use crate::kubernetes::docker::{is_root, process_id};
 use crate::kubernetes::rocketmq::{CHANGE, RocketMq, is};
 use crate::kubernetes::tools::workspace;
 use crate::kubernetes::{Found, NotHere};
@@ -220,6 +220,6 @@ fn endpoints(cluster: &RocketMq<'_>) -> anyhow::Result<Endpoints> {
     Ok(Endpoints {
         name_servers: address("namesrv", 9876)?,
         proxy: address("proxy", 8081)?,
-        network_of: Some(docker(&["inspect", "-f", "{{.State.Pid}}", control_plane])?.parse()?),
+        network_of: Some(process_id(control_plane)?),
     })
 }

@@ -85,8 +85,7 @@ fn rebuild(features: &Features, base: &Base) -> Result<Vec<String>, StartError> 
     for subsystem in &features.registry.subsystems {
         subsystem.checkpoint()?;
     }
-    shared.tables.compact()?;
-    shared.tables.offsets().export_for_java()?;
+    shared.tables.export_for_java()?;
     log.set_ahead()?;
     shared.store.shutdown().map_err(failed("close the store"))?;
     Ok(notes(shared, is_complete, guessed))

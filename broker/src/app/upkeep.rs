@@ -37,7 +37,7 @@ pub(crate) async fn run(features: Arc<Features>) {
         tempo.fade();
         let now = shared.steady();
         let next_pull = features.pulls.expire(now);
-        let has_outdated_polls = release_outdated_polls(&features);
+        let has_outdated_polls = release_outdated_polls(shared);
         answer_overdue(shared);
         features.integrity.check(&shared.store);
         *features.pulse.lock() = Instant::now();
@@ -81,11 +81,11 @@ pub(crate) async fn run(features: Arc<Features>) {
     }
 }
 
-/// Answers a slice of the pulls and pops that waited at a change of role. Returns whether more may be left.
-fn release_outdated_polls(features: &Features) -> bool {
-    let has_pulls = features.pulls.release_outdated();
-    let has_pops = crate::pop::release_outdated(&features.pops);
-    has_pulls || has_pops
+/// Answers a slice of the long polls that waited at a change of role. Returns whether more may be left.
+fn release_outdated_polls(shared: &Shared) -> bool {
+    let mut has_more = false;
+    shared.each_subsystem(|subsystem| has_more |= subsystem.release_outdated());
+    has_more
 }
 
 /// Answers the sends whose time is up, and sends the notices that were postponed.
@@ -129,7 +129,7 @@ pub(crate) async fn answer_everybody(features: &Features) {
         shared.writes.parked.take_durable(shared.kept_offset()),
     );
     commit::answer_late(shared, shared.writes.parked.drain());
-    while release_outdated_polls(features) {
+    while release_outdated_polls(shared) {
         tokio::time::sleep(RELEASE_PAUSE).await;
     }
 }
@@ -144,11 +144,8 @@ pub(crate) fn close(features: &Features) -> std::io::Result<()> {
     // shutdown, which says so.
     let _ = features.shared.store.flush();
     features.checkpoint();
-    if let Err(error) = features.shared.tables.compact() {
-        tracing::warn!(%error, "a Java broker would lack the newest topics and groups in this folder");
-    }
-    if let Err(error) = features.shared.tables.offsets().export_for_java() {
-        tracing::warn!(%error, "a Java broker would start from older offsets in this folder");
+    if let Err(error) = features.shared.tables.export_for_java() {
+        tracing::warn!(%error, "a Java broker would lack the newest topics, groups or offsets in this folder");
     }
     features.shared.store.shutdown()
 }

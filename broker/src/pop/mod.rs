@@ -275,15 +275,6 @@ pub(crate) fn topic_deleted(pops: &Pops, topic: &str) {
     answer_waiting(pops, topic);
 }
 
-/// Answers some of the pops that waited at the last change of role. Returns whether more may be left.
-pub(crate) fn release_outdated(pops: &Pops) -> bool {
-    let released = pops.waits.take_outdated();
-    for held in &released {
-        handler::answer_last(&pops.shared.stats, held);
-    }
-    released.len() == RELEASE_MAX
-}
-
 /// Completes the long polls of a topic.
 pub(crate) fn answer_waiting(pops: &Pops, topic: &str) {
     for held in pops.waits.take_topic(topic) {

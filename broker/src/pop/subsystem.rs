@@ -2,7 +2,7 @@
 
 use rmq_types::CommitLogOffset;
 
-use super::Pops;
+use super::{Pops, RELEASE_MAX, handler};
 use crate::{
     files::{LoadError, PersistError},
     metadata::{Changes, TakeOverError},
@@ -39,9 +39,17 @@ impl Subsystem for Pops {
 
     fn wake(&self) {
         self.waits.outdate();
-        if super::release_outdated(self) {
+        if self.release_outdated() {
             self.shared.process.tempo.stir();
         }
+    }
+
+    fn release_outdated(&self) -> bool {
+        let released = self.waits.take_outdated();
+        for held in &released {
+            handler::answer_last(&self.shared.stats, held);
+        }
+        released.len() == RELEASE_MAX
     }
 
     fn committed(&self, upto: CommitLogOffset) {

@@ -214,9 +214,13 @@ impl Waits {
         self.taken(|state, woken| state.polls.drop_topic(topic, woken))
     }
 
+    fn take_all(&self) -> Vec<Held> {
+        self.taken(|state, woken| woken.extend(state.held.keys().copied()))
+    }
+
     /// Sets all aside for [`Waits::take_outdated`].
     pub(crate) fn outdate(&self) {
-        let all = self.taken(|state, woken| woken.extend(state.held.keys().copied()));
+        let all = self.take_all();
         let mut outdated = self.outdated.lock();
         outdated.extend(all);
         outdated.sort_unstable_by_key(|held| Reverse(held.deadline));
@@ -233,7 +237,7 @@ impl Waits {
 
     /// Drops all without a response.
     pub(crate) fn abandon(&self) {
-        self.outdate();
+        self.take_all();
         self.outdated.lock().clear();
     }
 

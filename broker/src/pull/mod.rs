@@ -210,20 +210,6 @@ impl Pulls {
         self.holds.lock().next_deadline()
     }
 
-    /// Answers some of the pulls that waited at the last change of role. Returns whether more may be left.
-    pub(crate) fn release_outdated(&self) -> bool {
-        let Some(pass) = self.outdated.lock().clone() else {
-            return false;
-        };
-        let released = self.update(|holds| holds.take_some(&pass, RELEASE_MAX));
-        for waiter in &released {
-            answer_pull(&self.shared, &waiter.what);
-        }
-        let mut outdated = self.outdated.lock();
-        outdated.take_if(|it| *it == pass && released.len() < RELEASE_MAX);
-        outdated.is_some()
-    }
-
     /// Drops every pull without a response.
     pub(crate) fn abandon(&self) {
         self.update(Holds::drain);
@@ -237,6 +223,19 @@ impl Subsystem for Pulls {
         if self.release_outdated() {
             self.shared.process.tempo.stir();
         }
+    }
+
+    fn release_outdated(&self) -> bool {
+        let Some(pass) = self.outdated.lock().clone() else {
+            return false;
+        };
+        let released = self.update(|holds| holds.take_some(&pass, RELEASE_MAX));
+        for waiter in &released {
+            answer_pull(&self.shared, &waiter.what);
+        }
+        let mut outdated = self.outdated.lock();
+        outdated.take_if(|it| *it == pass && released.len() < RELEASE_MAX);
+        outdated.is_some()
     }
 
     fn topic_deleted(&self, topic: &str) {

@@ -41,6 +41,11 @@ pub(crate) trait Subsystem: Send + Sync {
     /// The role has changed, damage was repaired or the broker stops: completes long polls and checks for work.
     fn wake(&self) {}
 
+    /// Completes a slice of the long polls that [`Subsystem::wake`] has left. Returns whether more may be left.
+    fn release_outdated(&self) -> bool {
+        false
+    }
+
     /// The log is committed up to this offset.
     fn committed(&self, _upto: CommitLogOffset) {}
 

@@ -84,9 +84,13 @@ impl Tables {
         self.writing.lock()
     }
 
-    /// Moves the topics and groups from their journals, which Java does not read, into their files.
-    pub(crate) fn compact(&self) -> Result<(), PersistError> {
-        self.topics.compact().and(self.groups.compact())
+    /// Moves the topics, groups and offsets from their journals, which Java does not read, into their files. A table
+    /// that fails does not keep the others from being written.
+    pub(crate) fn export_for_java(&self) -> Result<(), PersistError> {
+        let topics = self.topics.compact();
+        let groups = self.groups.compact();
+        let offsets = self.offsets().export_for_java();
+        topics.and(groups).and(offsets)
     }
 
     /// Replaces the topics that clients may neither read nor send to, because they are about to be deleted.

@@ -29,6 +29,7 @@ use crate::{
     mmap::Writer,
     options::{Arrival, FlushMode},
     queue::{Queue, table::QUEUES_MAX, unit::Unit},
+    recent_starts::RecentStarts,
     storage::{self, DiskAction},
 };
 
@@ -102,6 +103,7 @@ pub(crate) struct Appender {
     pub(crate) torn: Vec<u8>,
     /// Checksums of the records appended since they were last written.
     pub(crate) sums: Vec<Pending>,
+    pub(crate) recent_starts: RecentStarts,
     /// Room for properties to which the offsets of light queues are added.
     properties: Vec<u8>,
 }
@@ -126,6 +128,7 @@ impl Appender {
             pending: Vec::new(),
             torn: Vec::new(),
             sums: Vec::new(),
+            recent_starts: RecentStarts::default(),
             properties: Vec::new(),
         }
     }
@@ -142,6 +145,7 @@ impl Appender {
         self.writer = writer;
         self.last_stored_at = stored_at;
         self.torn = torn;
+        self.recent_starts = RecentStarts::default();
     }
 
     /// Offset of the next record.
@@ -355,12 +359,13 @@ impl Appender {
             })?;
         let sum = Sum::of(record, room);
         self.writer.advance(bytes as usize);
-        self.note_sum(record.physical_offset as u64, sum);
+        self.note_record(record.physical_offset as u64, sum);
         Ok(())
     }
 
-    /// Queues the checksum of a new record for writing.
-    pub(crate) fn note_sum(&mut self, offset: u64, sum: Sum) {
+    /// Remembers where a new record starts, and queues its checksum for writing.
+    pub(crate) fn note_record(&mut self, offset: u64, sum: Sum) {
+        self.recent_starts.note(offset);
         if self.sums.len() < crate::integrity::PENDING_MAX {
             self.sums.push((offset, sum));
         }

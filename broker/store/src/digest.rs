@@ -31,7 +31,12 @@ fn digest(core: &Core, range: Range<u64>) -> Option<u32> {
         return None;
     }
     let first = core.chain.find(range.start)?;
-    let mut at = cut::nearest_start(core, &first, range.start + 1).ok()?;
+    // A new master's first sends wait for a comparison of the last record.
+    let recent = core.appender.lock().recent_starts.at_or_before(range.start);
+    let mut at = match recent {
+        Some(start) => start.max(first.base),
+        None => cut::nearest_start(core, &first, range.start + 1).ok()?,
+    };
     if let Checked::Unreadable = scan.checker.check(View::of(&first), at) {
         // The queue entry may be what is damaged.
         at = first.base;

@@ -47,6 +47,7 @@ mod platform;
 mod prepare;
 mod queue;
 mod read;
+mod recent_starts;
 mod recover;
 mod refill;
 mod replicated;

@@ -206,7 +206,7 @@ impl Taking<'_> {
             _ => return Err(self.no_record()),
         };
         self.appender.copy(self.core, bytes)?;
-        self.appender.note_sum(at, Sum::of(&record, bytes));
+        self.appender.note_record(at, Sum::of(&record, bytes));
         self.appender.last_stored_at = record.stored_at;
         if let Some((id, tags_code)) = dispatch::entry_of(&self.core.options, &record) {
             let unit = Unit {

@@ -272,6 +272,7 @@ impl Recovery<'_> {
                     // If its first files are gone, their entries are rebuilt when they are needed.
                     loaded.min = loaded.min.min(hint.min);
                 }
+                loaded.skip_expired(&self.table.files, probe, self.log_min());
                 self.table.files.close(serial);
                 let queue = self.table.insert(name, queue_id, loaded);
                 if loaded.stale {

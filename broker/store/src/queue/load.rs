@@ -5,10 +5,11 @@
 //! it, partly written units and files of odd length included, is written anew from the log.
 //! **Invariant:** nothing at or beyond `below` is trusted. Changes no file.
 
-use std::io;
+use std::{io, ops::Range};
 
 use super::{
     files::{Files, QueueName},
+    start::first_retained,
     unit::UNIT,
 };
 
@@ -25,6 +26,27 @@ pub(crate) struct Loaded {
     pub(crate) last_end: u64,
     /// Whether something stands behind the trusted entries.
     pub(crate) stale: bool,
+    /// The start of the log, once `min` is the first entry whose record it holds.
+    pub(crate) records_from: Option<u64>,
+}
+
+impl Loaded {
+    /// Moves `min` past the expired entries while the files are open. Otherwise the first pull of every queue would
+    /// wait for the disk on an I/O thread, and after a change of master they all come at once.
+    pub(crate) fn skip_expired(&mut self, files: &Files, name: QueueName<'_>, log_min: u64) {
+        if self.min >= self.next {
+            return;
+        }
+        let next = self.next;
+        let read = |index, around: Range<u64>| {
+            files.block(name, index, around.start..around.end.min(next))
+        };
+        // After an error, the first pull tries again and reports it.
+        if let Ok(first) = first_retained(self.min..next, log_min, read) {
+            self.min = first;
+            self.records_from = Some(log_min);
+        }
+    }
 }
 
 /// Looks at the files of a queue; `hint` is where it ended when it was last seen whole, which spares
@@ -78,9 +100,8 @@ pub(crate) fn load(
             return Ok(Loaded {
                 min: low,
                 next: low,
-                last_offset: None,
-                last_end: 0,
                 stale,
+                ..Loaded::default()
             });
         };
         return Ok(Loaded {
@@ -89,14 +110,14 @@ pub(crate) fn load(
             last_offset: Some(last.offset),
             last_end: last.end(),
             stale,
+            records_from: None,
         });
     }
     Ok(Loaded {
         min,
         next: min,
-        last_offset: None,
-        last_end: 0,
         stale: true,
+        ..Loaded::default()
     })
 }
 

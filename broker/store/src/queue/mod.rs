@@ -36,8 +36,8 @@ pub(crate) struct Queue {
 pub(crate) struct State {
     next: u64,
     min: u64,
-    /// Start of the log for which `min` was computed.
-    min_for: Option<u64>,
+    /// No record of the entries from `min` on starts below this, so `min` holds until the log starts later.
+    records_from: Option<u64>,
     tail_base: u64,
     tail: Tail,
     /// Where the record of the last entry starts.
@@ -68,6 +68,7 @@ impl Queue {
         let state = State {
             next: loaded.next,
             min: loaded.min,
+            records_from: loaded.records_from,
             tail_base: loaded.next,
             last_offset: loaded.last_offset,
             written_end: loaded.last_end,
@@ -135,6 +136,9 @@ impl Queue {
             let state = self.state.lock();
             if state.written_end <= limit {
                 return Ok(state.tail_base + state.below(limit) as u64);
+            }
+            if Some(limit) <= state.records_from && state.min < state.tail_base {
+                return Ok(state.min);
             }
             state.min..state.tail_base
         };
@@ -276,7 +280,7 @@ impl Queue {
     pub(crate) fn min(&self, files: &Files, log_min: u64) -> io::Result<u64> {
         let entries = {
             let state = self.state.lock();
-            if state.min_for == Some(log_min) || state.min >= state.next {
+            if Some(log_min) <= state.records_from || state.min >= state.next {
                 return Ok(state.min);
             }
             state.min..state.next
@@ -285,7 +289,7 @@ impl Queue {
         let first = start::first_retained(entries, log_min, read)?;
         let mut state = self.state.lock();
         state.min = state.min.max(first.min(state.next));
-        state.min_for = Some(log_min);
+        state.records_from = Some(log_min);
         Ok(state.min)
     }
 
@@ -404,6 +408,7 @@ impl Queue {
             if state.gone {
                 return Ok(Vec::new());
             }
+            state.records_from = None;
             let (base, next) = (state.tail_base, state.next);
             let (in_files, waiting) = units.split_at(units.partition_point(|(at, _)| *at < base));
             for (index, unit) in waiting.iter().filter(|(index, _)| *index < next) {
@@ -436,7 +441,7 @@ impl Queue {
         files.close(self.serial);
         let mut state = self.state.lock();
         state.min = state.min.min(*first);
-        state.min_for = None;
+        state.records_from = None;
         Ok(written)
     }
 
@@ -473,6 +478,9 @@ impl Queue {
 
 impl State {
     fn push(&mut self, unit: Unit) {
+        if self.min >= self.next {
+            self.records_from = (!unit.is_blank()).then_some(unit.offset);
+        }
         self.tail.push(unit);
         self.next += 1;
         self.last_offset = self.last_offset.max(Some(unit.offset));

@@ -12,6 +12,7 @@ mod kill;
 mod light;
 mod light_model;
 mod losses;
+mod many_queues;
 mod model;
 mod power_cut;
 mod recovery;

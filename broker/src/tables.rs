@@ -245,6 +245,14 @@ impl Offsets {
     fn table(&self) -> &OffsetTable {
         self.0.tables.offsets()
     }
+
+    /// The highest offset that a group can have in each queue of a topic.
+    fn ends_in(&self, topic: &str) -> impl Fn(u32) -> i64 + use<> {
+        let ends = self.0.store.next_queue_offsets(topic);
+        // For revive topics the table holds the last finished record, as in Java.
+        let back = i64::from(topic.starts_with(system::REVIVE_TOPIC_PREFIX));
+        move |queue| ends.get(queue as usize).unwrap_or(&0) - back
+    }
 }
 
 impl Subsystem for Offsets {
@@ -300,13 +308,12 @@ impl ReplicatedTable for Offsets {
         self.table().take_over(ConsumerOffsets::default());
     }
 
+    fn may_exceed_log(&self) -> bool {
+        self.table().exceeds(|topic| self.ends_in(topic))
+    }
+
     fn truncate(&self) {
-        self.table().clip(|topic| {
-            let ends = self.0.store.next_queue_offsets(topic);
-            // For revive topics the table holds the last finished record, as in Java.
-            let back = i64::from(topic.starts_with(system::REVIVE_TOPIC_PREFIX));
-            move |queue| ends.get(queue as usize).unwrap_or(&0) - back
-        });
+        self.table().clip(|topic| self.ends_in(topic));
     }
 
     fn positions(&self) -> Vec<(Box<str>, u32, i64)> {

@@ -570,6 +570,17 @@ impl OffsetTable {
         found
     }
 
+    /// Whether [`Self::clip`] would change anything.
+    pub(crate) fn exceeds<F: Fn(u32) -> i64>(&self, ends_in: impl Fn(&str) -> F) -> bool {
+        self.lock().topics.iter().any(|(topic, groups)| {
+            let end_of = ends_in(topic);
+            groups.values().flatten().any(|(queue, progress)| {
+                let furthest = progress.committed.max(progress.reset);
+                u32::try_from(*queue).is_ok_and(|queue| furthest > Some(end_of(queue)))
+            })
+        })
+    }
+
     /// Takes offsets back that lie behind the end of their queue, which `ends_in` gives: the log was cut, and
     /// what will stand there are other messages.
     pub(crate) fn clip<F: Fn(u32) -> i64>(&self, ends_in: impl Fn(&str) -> F) {

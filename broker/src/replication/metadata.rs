@@ -55,6 +55,7 @@ use before_log::take_ends;
 pub(super) use before_log::{OldEnds, prepare_to_follow};
 pub(crate) use rebuild::check_tables;
 pub(crate) use replay::replay;
+use table_copy::HeadStart;
 pub(crate) use table_copy::TableCopy;
 
 /// How often a master is asked that writes no changes: a Java broker, or one that follows a Java broker.
@@ -90,6 +91,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         return;
     };
     let mut ticked = Instant::now();
+    let mut head_start = HeadStart::default();
     loop {
         shared.process.tempo.tick(&mut ticked).await;
         // A member that is still finding its role or its tables does not rest.
@@ -101,7 +103,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if !replication.is_somebody() {
             continue;
         }
+        let topics = shared.tables.topics().len();
+        let may_copy = head_start.is_over(replication.epoch(), topics, ticked)
+            || replication.metadata.is_incomplete();
         if !replication.is_master()
+            && may_copy
             && let Some((master, epoch)) = whom_to_ask(&shared.role, &replication)
         {
             if shared.role.is_migrating()
@@ -496,20 +502,25 @@ pub(super) fn lead(
     for table in shared.replicated() {
         table.lead(epoch)?;
     }
-    begin_old_queues(shared, &log.old_queues);
+    align_queues_and_progress(shared, &log.old_queues);
     log.old_queues.set_complete(true);
-    shared.take_progress_back();
     Ok(())
 }
 
 /// Queues whose last message was deleted before this broker began to copy the log have nothing here.
 /// Each goes on where a master said that it ended. A Java master does not say, so also not before the
 /// group that has read most of it: new messages must not lie before anybody.
-fn begin_old_queues(shared: &Shared, old: &OldQueues) {
+/// Progress that still lies beyond its queue is taken back.
+fn align_queues_and_progress(shared: &Shared, old: &OldQueues) {
+    let mut tables = shared.replicated();
+    tables.retain(|table| table.may_exceed_log());
     let mut beginnings = old.not_begun(&shared.store);
-    beginnings.extend(shared.replicated().iter().flat_map(|it| it.positions()));
+    beginnings.extend(tables.iter().flat_map(|table| table.positions()));
     // Of two beginnings the greater one counts.
     begin_queues(&shared.store, beginnings);
+    for table in tables {
+        table.truncate();
+    }
 }
 
 fn begin_queues(store: &MessageStore, beginnings: Vec<(Box<str>, u32, i64)>) {

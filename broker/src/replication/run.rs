@@ -8,7 +8,7 @@ use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 
 use rmq_replica::MasterAction;
 use rmq_store::MessageStore;
-use rmq_types::{Backoff, MasterEpoch};
+use rmq_types::MasterEpoch;
 use tokio::{
     net::TcpListener,
     runtime::Handle,
@@ -25,8 +25,11 @@ use crate::shared::{
 /// Between two looks while something is about to change, and while nothing is.
 const TICK_MILLIS: u64 = 50;
 const REST_MILLIS: u64 = 1000;
-/// The first retry with a new master comes soon, because it may have taken office a moment later.
-const REDIAL: Backoff = Backoff::new(Duration::from_millis(4), Duration::from_millis(100));
+/// Sends wait until a replica has found the new master in office. The pause between two attempts is therefore only
+/// this part of the time since the first, within these bounds.
+const REDIAL_SHARE: u32 = 8;
+const REDIAL_MIN: Duration = Duration::from_millis(4);
+const REDIAL_MAX: Duration = Duration::from_millis(100);
 
 /// Starts the thread; [`Replication::stop`] ends it.
 pub(crate) fn start(
@@ -112,7 +115,7 @@ fn pause(replication: &Replication) -> Duration {
 struct Pace {
     epoch: MasterEpoch,
     next: Instant,
-    retry: Backoff,
+    began: Instant,
 }
 
 impl Pace {
@@ -120,7 +123,7 @@ impl Pace {
         Self {
             epoch,
             next: Instant::now(),
-            retry: REDIAL,
+            began: Instant::now(),
         }
     }
 
@@ -132,7 +135,8 @@ impl Pace {
         let now = Instant::now();
         let due = now >= self.next;
         if due {
-            self.next = now + self.retry.fail();
+            let pause = (now - self.began) / REDIAL_SHARE;
+            self.next = now + pause.clamp(REDIAL_MIN, REDIAL_MAX);
         }
         due
     }

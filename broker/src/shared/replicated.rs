@@ -84,6 +84,12 @@ pub(crate) trait ReplicatedTable: Subsystem {
     /// it would be ignored.
     fn forget(&self) {}
 
+    /// Whether progress may lie beyond the end of its queue. If none does, a promotion skips [`Self::positions`] and
+    /// [`Self::truncate`].
+    fn may_exceed_log(&self) -> bool {
+        true
+    }
+
     /// Takes back progress beyond the end of its queue, after the log has lost its tail.
     fn truncate(&self) {}
 

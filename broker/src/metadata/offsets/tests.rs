@@ -98,7 +98,11 @@ fn an_offset_behind_the_end_of_a_cut_queue_is_taken_back() {
     table.commit("t", "g", 0, 1000);
     table.commit("t", "g", 1, 10);
     table.set_reset("t", "g", 2, 950);
+    for short in [0, 2] {
+        assert!(table.exceeds(|_| |queue| if queue == short { 900 } else { 1000 }));
+    }
     table.clip(|_| |_| 900);
+    assert!(!table.exceeds(|_| |_| 900));
     assert_eq!(table.committed("t", "g", 0), Some(900));
     assert_eq!(table.committed("t", "g", 1), Some(10));
     assert_eq!(table.take_reset("t", "g", 2), Some(900));

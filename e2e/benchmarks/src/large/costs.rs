@@ -109,7 +109,10 @@ pub(super) fn scrape(large: &Large) -> anyhow::Result<Figures> {
 /// What a replica's new process has used when it is in sync again.
 pub(super) fn restart(large: &mut Large) -> anyhow::Result<Figures> {
     let replica = large.replica()?;
-    large.restart(&replica, "")?;
+    // The large group takes longer to make, so fewer of its queue files would otherwise still be cached.
+    for _ in 0..2 {
+        large.restart(&replica, "")?;
+    }
     let usage = Usage::of(pid(large, &replica)?)?;
     Ok([
         (CpuMillis, usage.cpu_seconds * 1e3),

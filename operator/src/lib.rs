@@ -1,26 +1,28 @@
 //! The operator: what turns a manifest into a running cluster.
 //!
-//! **Invariant:** the operator decides what runs where; who is master is never its decision. What
-//! is there ([`observe`]), what to do ([`plan`]), whether it may be done ([`guard`]), what is built
-//! ([`build`]) and what is told ([`status`]) are pure; [`run`] and [`apply`] fetch facts and carry
-//! out. [`local`] does the same manifest as processes of this computer.
+//! Each kind has its reconciler in `reconcile`. That of a cluster has five stages: `observe` reads its state, [`plan`]
+//! chooses steps, [`guard`] checks each of them, `execute` takes them, and [`status`] reports. They exchange the values
+//! of [`model`].
+//!
+//! **Invariant:** the operator decides what runs where, and the controllers decide who is master. [`plan`], [`guard`],
+//! [`status`] and [`build`] do no I/O.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
 pub mod apply;
-pub mod archive_keys;
 pub mod build;
-pub mod config_files;
-pub mod config_keys;
+mod execute;
 pub mod guard;
-pub mod ha_keys;
+mod live;
 pub mod local;
-mod logs;
-pub mod migrate_keys;
-pub mod observe;
-pub mod owners;
+pub mod model;
+mod observe;
 pub mod plan;
+mod reconcile;
+mod resources;
 pub mod run;
+mod runtime;
 pub mod security;
+pub mod spec;
 pub mod status;
 pub mod teams;

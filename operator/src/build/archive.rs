@@ -6,8 +6,8 @@
 use super::Build;
 use super::object::hash;
 use super::pod::{attach, secret_volume};
-use crate::archive_keys::{self, BucketFiles};
-use crate::ha_keys::Key;
+use crate::spec::archive_keys::{self, BucketFiles};
+use crate::spec::ha_keys::Key;
 use k8s_openapi::api::core::v1::{ConfigMapVolumeSource, KeyToPath, PodSpec, Volume};
 use kube::ResourceExt as _;
 use rmq_operator_api::keys::ANNOTATION_GIVE_UP_ARCHIVE;

@@ -9,7 +9,7 @@ use super::labels::Component;
 use super::pod::{CONFIG_DIR, DATA_DIR, Pod, field_env, server_arguments};
 use super::set::{Set, claim};
 use super::{Build, GroupFacts, Object, PROXY_PORT, PROXY_REMOTING_PORT, proxy};
-use crate::ha_keys::{self, EXPECTED_MEMBERS, EXPECTED_MEMBERS_VARIABLE};
+use crate::spec::ha_keys::{self, EXPECTED_MEMBERS, EXPECTED_MEMBERS_VARIABLE};
 use k8s_openapi::api::core::v1::{
     ConfigMapKeySelector, EnvVar, EnvVarSource, PodSpec, PodTemplateSpec,
 };

@@ -5,10 +5,9 @@
 //! keeps users from setting them.
 
 use super::object::hash;
+use super::security_keys::concerns_security;
 use super::{Build, GroupFacts, KeyClass};
-use crate::ha_keys;
-use crate::observe::model::PERMISSION_NEW;
-use crate::security::keys::concerns_security;
+use crate::spec::ha_keys;
 use rmq_operator_api::Flush;
 use rmq_protocol::java_properties;
 use std::collections::BTreeMap;
@@ -17,6 +16,9 @@ use std::collections::BTreeMap;
 pub const READ_ONLY: &str = "4";
 /// `brokerPermission` of a master that is out of service.
 pub const SHUT: &str = "0";
+/// The permission that a broker begins with: 4 and a bit that means nothing to it. Its disk remembers any
+/// other that it is given, so this one says that it never was opened on this disk.
+pub const PERMISSION_NEW: i32 = 5;
 /// `brokerPermission` of a group that takes sends.
 pub const READ_WRITE: &str = "6";
 

@@ -5,11 +5,11 @@
 
 use super::archive::{CA_FILE, ca_volume, optional_secret};
 use super::labels::Component;
+use super::owners::OwnersFile;
 use super::pod::{CONFIG_DIR, DATA, Pod, attach, container_port, secret_volume};
 use super::{
     Build, CONSOLE_PORT, Kind, Names, Object, WEB_PORT_NAME, account, deployment, network, service,
 };
-use crate::owners::OwnersFile;
 use k8s_openapi::api::core::v1::{Container, PodSpec, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

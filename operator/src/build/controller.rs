@@ -9,7 +9,7 @@ use super::labels::Component;
 use super::pod::{CONFIG_DIR, DATA_DIR, Pod, server_arguments};
 use super::set::{Set, claim};
 use super::{Build, CONTROLLER_PORT, Object};
-use crate::ha_keys;
+use crate::spec::ha_keys;
 use itertools::Itertools as _;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;

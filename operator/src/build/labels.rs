@@ -5,6 +5,7 @@
 
 use super::Build;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use rmq_operator_api::MemberRole;
 use rmq_operator_api::keys::{LABEL_CLUSTER, LABEL_GROUP};
 use std::collections::BTreeMap;
 
@@ -93,5 +94,18 @@ pub(super) fn matching(labels: BTreeMap<String, String>) -> LabelSelector {
     LabelSelector {
         match_labels: Some(labels),
         ..LabelSelector::default()
+    }
+}
+
+/// The word of a role label.
+#[must_use]
+pub const fn role_label(role: MemberRole) -> &'static str {
+    match role {
+        MemberRole::Master => "master",
+        // Both are read, through one Service.
+        MemberRole::Replica | MemberRole::Learner => "replica",
+        MemberRole::Joining => "joining",
+        MemberRole::Fenced => "fenced",
+        MemberRole::Unknown => "unhealthy",
     }
 }

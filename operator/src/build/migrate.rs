@@ -6,8 +6,8 @@
 use super::Build;
 use super::archive::optional_secret;
 use super::pod::attach;
-use crate::ha_keys::Key;
-use crate::migrate_keys::{self, CREDENTIALS_DIR};
+use crate::spec::ha_keys::Key;
+use crate::spec::migrate_keys::{self, CREDENTIALS_DIR};
 use k8s_openapi::api::core::v1::PodSpec;
 use rmq_operator_api::{ClusterMigrationStatus, GroupMigrationStatus, RocketMQCluster};
 

@@ -27,10 +27,12 @@ pub mod names;
 pub mod network;
 pub mod object;
 pub mod overlay;
+pub mod owners;
 pub mod pdb;
 pub mod pod;
 pub mod proxy;
 mod security;
+pub mod security_keys;
 pub mod service;
 mod set;
 
@@ -39,7 +41,7 @@ pub use keys::{KeyClass, KeyTable};
 pub use names::Names;
 pub use object::{Kind, Object};
 
-use crate::ha_keys;
+use crate::spec::ha_keys;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use labels::Component;
@@ -88,10 +90,10 @@ pub struct GroupFacts {
     pub addresses: BTreeMap<String, String>,
     /// What replicas are told, by the name of the pod, where it is another address.
     pub replication: BTreeMap<String, String>,
-    /// How many members run now, see [`crate::plan::members_now`]; as many as the manifest says
+    /// How many members run now, see [`crate::model::members_now`]; as many as the manifest says
     /// without a number.
     pub members: Option<i32>,
-    /// How many of them are no learners now, see [`crate::plan::candidates_now`]; as many as the manifest
+    /// How many of them are no learners now, see [`crate::model::candidates_now`]; as many as the manifest
     /// says without a number.
     pub candidates: Option<i32>,
     /// The claim template of its set, which cannot be changed.

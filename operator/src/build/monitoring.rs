@@ -4,7 +4,7 @@
 //! that several clusters in one Prometheus never answer for each other.
 
 use super::{Build, HTTP_PORT_NAME, Kind, Object};
-use crate::security::keys::CA_CERT;
+use crate::security::files::CA_CERT;
 use Condition::{Counted, Expiring, Pod, Stored, While};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_operator_api::LinkStage;
@@ -445,7 +445,7 @@ pub(super) fn rules(build: &Build<'_>, owner: &OwnerReference) -> Option<Object>
         .runbook_url
         .as_deref()
         .unwrap_or(RUNBOOKS);
-    let candidates = crate::ha_keys::candidates(&build.cluster.spec).to_string();
+    let candidates = crate::spec::ha_keys::candidates(&build.cluster.spec).to_string();
     let rules: Vec<Value> = ALERTS
         .iter()
         .map(|(name, condition, time, severity, text)| {

@@ -6,7 +6,7 @@
 
 use super::CONTROLLER_PORT;
 use super::labels::Component;
-use crate::ha_keys;
+use crate::spec::ha_keys;
 use rmq_operator_api::RocketMQCluster;
 
 /// Names of the objects of one cluster.

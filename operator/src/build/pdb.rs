@@ -4,10 +4,9 @@
 //! group's budget lets its master go too, because autoscalers skip a node whose budgets allow nothing, and nobody
 //! learns of a refused eviction. The master hands over when it gets SIGTERM.
 
-use super::labels::{Component, matching};
+use super::labels::{Component, matching, role_label};
 use super::{Build, GroupFacts, Kind, Object};
-use crate::ha_keys;
-use crate::observe::model_pod::role_label;
+use crate::spec::ha_keys;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

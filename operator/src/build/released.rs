@@ -5,8 +5,8 @@
 //! pins: change one only together with a note in docs/upgrading.md.
 
 use super::object::hash;
+use super::owners::OwnersFile;
 use super::{Build, GroupFacts, KeyClass, KeyTable, Site};
-use crate::owners::OwnersFile;
 use crate::security::stage;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_operator_api::{RocketMQCluster, parse_manifest};

@@ -4,11 +4,9 @@
 //! container that restarts in an old pod must not read keys whose files only a new pod mounts.
 
 use super::labels::{Component, MANAGED_BY, MANAGED_LABEL};
-
+use super::security_keys::{EXTRA_CONFIG_VARIABLE, Settings};
 use super::{Build, Kind, Names, Object, pod};
-use crate::security::keys::{
-    ADMINS, CA_CERT, CLIENTS, EXTRA_CONFIG_VARIABLE, Settings, TLS_CERT, TLS_KEY, USERS_KEY,
-};
+use crate::security::files::{ADMINS, CA_CERT, CLIENTS, TLS_CERT, TLS_KEY, USERS_KEY};
 use crate::security::stage;
 use k8s_openapi::api::core::v1::{
     EnvVar, KeyToPath, PodTemplateSpec, ProjectedVolumeSource, SecretProjection, Volume,

@@ -12,7 +12,7 @@ use super::{
     BROKER_PORT, Build, CONTROLLER_PORT, HTTP_PORT, HTTP_PORT_NAME, Kind, Object, PROXY_PORT,
     PROXY_REMOTING_PORT,
 };
-use crate::ha_keys;
+use crate::spec::ha_keys;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;

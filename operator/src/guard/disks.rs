@@ -4,8 +4,7 @@
 //! is lost, or the user said of this very pod that it may have the only copy.
 
 use super::{Case, Invariant, Refusal};
-use crate::observe::{GroupSeen, PodSeen, VolumePhase};
-use crate::plan::{GroupWanted, Step, moves};
+use crate::model::{GroupSeen, GroupWanted, PodSeen, Step, VolumePhase, moves};
 
 impl Case<'_> {
     pub(super) fn replace(

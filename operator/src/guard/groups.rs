@@ -3,8 +3,8 @@
 //! **Invariant:** nothing that holds messages goes unless it was empty, or the user said that it may.
 
 use super::{Case, Invariant, Metadata, Refusal, metadata};
-use crate::observe::{BrokerSeen, GroupSeen, SetSeen};
-use crate::plan::{GroupWanted, held, is_unused_controller_disk, moves};
+use crate::model::servers::is_unused_controller_disk;
+use crate::model::{BrokerSeen, GroupSeen, GroupWanted, SetSeen, held, moves};
 use rmq_operator_api::ScaleInPolicy;
 
 impl Case<'_> {

@@ -4,7 +4,7 @@
 //! which that was seen; a loss is taken only where somebody named the pod and the epoch.
 
 use super::{Case, Invariant, Refusal};
-use crate::observe::{GroupSeen, SyncStateSeen};
+use crate::model::{GroupSeen, SyncStateSeen};
 
 impl Case<'_> {
     fn controlled<'g>(&self, group: &'g GroupSeen) -> Result<&'g SyncStateSeen, Refusal> {

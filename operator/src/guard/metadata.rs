@@ -6,8 +6,7 @@
 //! reaches the group as it reaches every open one, by whoever makes it. A group that is opened again needs
 //! every name, but keeps its settings: fewer queues would hide messages.
 
-use crate::observe::{GroupSeen, Observed};
-use crate::plan::Desired;
+use crate::model::{Desired, GroupSeen, Observed};
 
 /// What a group has of what open groups have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

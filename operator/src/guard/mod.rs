@@ -12,13 +12,12 @@ mod pods;
 
 pub(crate) use metadata::{Metadata, metadata};
 
-use crate::observe::Observed;
-use crate::plan::{Component, Desired, Step, held, keeps_service};
+use crate::model::{Component, Desired, GroupSeen, Observed, Step, SwitchReason, held};
 use std::fmt;
 
 /// The invariants that a step could break. The others hold by construction: failover needs no
 /// operator (I16), every step is made from cluster state alone (I8), fences end by themselves (I14),
-/// waits have ends (I13, [`crate::plan::WaitKind::late_after_millis`]), a plan at rest is empty (I15).
+/// waits have ends (I13, [`crate::model::WaitKind::late_after_millis`]), a plan at rest is empty (I15).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Invariant {
     /// At most one writable master in a group.
@@ -280,6 +279,21 @@ impl Case<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// Whether a step keeps in service what is there, and rests on no manifest.
+fn keeps_service(observed: &Observed, step: &Step) -> bool {
+    match step {
+        Step::LabelPod { .. } => true,
+        Step::SwitchOver { why, .. } => {
+            matches!(why, SwitchReason::NodeCloses | SwitchReason::DiskGoes)
+        }
+        Step::OpenGroup { group, ordinal } => {
+            let master = observed.groups.get(group).and_then(GroupSeen::master);
+            master.is_some_and(|master| master != *ordinal)
+        }
+        _ => false,
     }
 }
 

@@ -3,8 +3,7 @@
 //! **Invariant:** a broker group keeps its number of whole copies, and the controllers keep a majority.
 
 use super::{Case, Invariant, Refusal};
-use crate::observe::{GroupSeen, PodSeen};
-use crate::plan::{Component, GroupWanted, Servers, moves};
+use crate::model::{Component, GroupSeen, GroupWanted, PodSeen, Servers, moves};
 
 impl Case<'_> {
     pub(super) fn move_member(

@@ -3,9 +3,8 @@
 //! **Invariant:** a pod is judged by what was seen of it and of every other member of its group.
 
 use super::{Case, Invariant, Refusal};
-use crate::observe::model::{KEY_NAME_SERVERS, KEY_PERMISSION};
-use crate::observe::{GroupSeen, PodSeen};
-use crate::plan::{Component, Step};
+use crate::model::observed::{KEY_NAME_SERVERS, KEY_PERMISSION};
+use crate::model::{Component, GroupSeen, PodSeen, Step};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Case<'_> {

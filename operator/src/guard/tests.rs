@@ -3,12 +3,12 @@
 //! The predicates are written here a second time, from the words of the invariants.
 
 use super::*;
-use crate::observe::{
-    Answer, BrokerSeen, GroupSeen, MemberKnown, PodSeen, SetSeen, SyncStateSeen, VolumePhase,
-    VolumeSeen,
+use crate::model::{
+    Answer, BrokerSeen, GroupSeen, MemberKnown, PodSeen, RestartReason, SetSeen, SwitchReason,
+    SyncStateSeen, VolumePhase, VolumeSeen,
 };
+use crate::plan::plan;
 use crate::plan::tests::world;
-use crate::plan::{RestartReason, SwitchReason, plan};
 use proptest::prelude::*;
 use rmq_types::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,10 +4,10 @@
 //! closes, so it cannot outlive this process, however this one ends. It is in a process group of
 //! its own: Ctrl-C reaches it only through us, in order.
 
-use crate::ha_keys::EXPECTED_MEMBERS_VARIABLE;
-use crate::local::folder::{self, ClaimError};
-use crate::local::plan::{Others, ProcessPlan};
-use crate::local::ready_line::ReadyLine;
+use super::folder::{self, ClaimError};
+use super::plan::{Others, ProcessPlan};
+use super::ready_line::ReadyLine;
+use crate::spec::ha_keys::EXPECTED_MEMBERS_VARIABLE;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};

@@ -15,7 +15,7 @@ mod notes;
 
 use super::security::{self, SecurityPlan};
 use crate::build::proxy::tls_server_mode;
-use crate::{ha_keys, migrate_keys};
+use crate::spec::{ha_keys, migrate_keys};
 use rmq_operator_api::{Flush, RocketMQCluster, defaults};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -5,8 +5,9 @@
 
 use super::plan::{LocalPlan, Placement, PortChoice, Role};
 use crate::build::labels::Component;
+use crate::build::security_keys::Settings;
 use crate::security::certificates::{Files, Material, renew};
-use crate::security::keys::{ADMINS, CA_CERT, CA_KEY, Settings, TLS_CERT, TLS_KEY, USERS_KEY};
+use crate::security::files::{ADMINS, CA_CERT, CA_KEY, TLS_CERT, TLS_KEY, USERS_KEY};
 use crate::security::passwords::{Passwords, is_admin};
 use crate::security::{random_key, random_password, stage};
 use rmq_admin::ClientSecurity;

@@ -1,28 +1,541 @@
-//! What is there, as plain values.
+//! One look at a cluster: from what the watches know, and from what its parts say.
 //!
-//! **Invariant:** nothing here asks anybody: shells fill these in, and what nobody answered is
-//! [`Answer::Unknown`], never a guess or an empty list.
+//! **Invariant:** reads only. What the watches hold costs no request; brokers and NameServers are
+//! asked at once, each with a deadline, so that a look ends in bounded time whatever is broken.
 
-pub mod model;
-mod model_archive;
-mod model_backlog;
-mod model_health;
-mod model_migration;
-mod model_move;
-pub mod model_pod;
-mod model_security;
-pub mod model_volume;
+pub(crate) mod archive;
+mod ask;
+pub(crate) mod backlog;
+pub(crate) mod lost_node;
+pub(crate) mod migration;
+mod outside;
+pub(crate) mod page;
+mod placement;
+pub(crate) mod readers;
+mod refused;
+mod replicas;
+mod stranded;
+pub(crate) mod tables;
 
-pub use model::{
-    Answer, BrokerSeen, ClusterSeen, ControllersSeen, DISK_FULL_PERMILLE, ElectionSeen, GroupSeen,
-    MemberKnown, NO_ID, NameServerView, NameServersSeen, ObjectsState, Observed, ProxiesSeen,
-    SetSeen, SyncStateSeen,
+use crate::build::HTTP_PORT_NAME;
+use crate::build::labels::Component as BuildComponent;
+use crate::live::addresses::{broker_address, named};
+use crate::live::objects::{Made, Parts};
+use crate::live::workloads::{claim_template, is_of, is_over, ordinal_of, socket_text};
+use crate::live::{kept_volumes, topics};
+use crate::model::units::timestamp;
+use crate::model::{
+    Answer, ArchiveSeen, ClusterSeen, Component, ControllersSeen, GroupSeen, MigrationSeen,
+    NameServersSeen, Observed, PodSeen, ProxiesSeen, SecuritySeen, SetSeen, Storage, StuckReason,
+    VolumeSeen,
 };
-pub use model_archive::ArchiveSeen;
-pub use model_backlog::Backlog;
-pub use model_migration::{GroupMigrationSeen, MigrationSeen};
-pub use model_move::{Storage, Temporary, TemporaryPhase};
-pub use model_pod::{LostNode, PodSeen, RoleLabels, Stuck, StuckReason};
-pub use model_security::{Obstacle, SecuritySeen};
-pub use model_volume::{VolumePhase, VolumeSeen};
-pub use rmq_admin::Risk;
+use crate::runtime::nodes;
+use crate::spec::ha_keys;
+use crate::status::is_being_made;
+use ask::{BrokerToAsk, NameServerToAsk};
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::storage::v1::StorageClass;
+use kube::ResourceExt as _;
+use kube::api::{Api, ListParams};
+use kube::runtime::reflector::ObjectRef;
+use rmq_operator_api::keys::{
+    ANNOTATION_CORDON, ANNOTATION_DRAINED, ANNOTATION_REPLACED_POD, FINALIZER_CLUSTER, LABEL_GROUP,
+};
+use rmq_operator_api::{AdvertisedFrom, BrokerGroup};
+use rmq_types::{BrokerName, Clock as _, SystemClock, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Longest wait for what the API server is asked on the way.
+const DEADLINE: Duration = Duration::from_secs(5);
+/// A pod that is not ready for this long is asked about: Events tell of disks that do not come.
+const ASK_EVENTS_AFTER_MILLIS: i64 = 20_000;
+/// Most events that are read of one object; they are kept for an hour.
+const EVENTS_MAX: u32 = 200;
+
+/// Objects of one cluster that are looked at more than once.
+struct Sight {
+    now: Timestamp,
+    pods: Vec<Arc<Pod>>,
+    sets: Vec<Arc<StatefulSet>>,
+    claims: Vec<Arc<PersistentVolumeClaim>>,
+    made: Made,
+}
+
+/// Looks at a cluster.
+pub(crate) async fn look(parts: Parts<'_>) -> Observed {
+    let mut observed = Box::pin(seen(parts)).await;
+    refused::add(parts, &mut observed).await;
+    Box::pin(migration::add(parts, &mut observed)).await;
+    observed
+}
+
+impl Sight {
+    fn of(parts: Parts<'_>) -> Self {
+        let (namespace, name) = (parts.namespace(), parts.cluster.name_any());
+        let stores = &parts.context.stores;
+        Self {
+            now: SystemClock.now(),
+            pods: stores.pods.of_cluster(namespace, &name),
+            sets: stores.stateful_sets.of_cluster(namespace, &name),
+            claims: stores.claims.of_cluster(namespace, &name),
+            made: parts.made(),
+        }
+    }
+}
+
+/// The StatefulSets, pods and volumes of a cluster. No server is asked.
+pub(crate) async fn volumes(parts: Parts<'_>) -> Observed {
+    workloads(parts, &Sight::of(parts)).await
+}
+
+async fn workloads(parts: Parts<'_>, sight: &Sight) -> Observed {
+    let mut seen = Observed::default();
+    for index in indexes(parts, sight) {
+        seen.groups.insert(index, group(parts, sight, index).await);
+    }
+    seen.cluster = shared(parts, sight);
+    seen.name_servers.set = set(parts, sight, Component::NameServers).await;
+    seen.name_servers.pods = pods(parts, sight, (BuildComponent::NameServer, None)).await;
+    let service = parts.service(&parts.build().names().name_server());
+    seen.name_servers.replaced =
+        service.and_then(|it| it.annotations().get(ANNOTATION_REPLACED_POD).cloned());
+    seen.controllers.set = set(parts, sight, Component::Controllers).await;
+    seen.controllers.pods = pods(parts, sight, (BuildComponent::Controller, None)).await;
+    seen
+}
+
+async fn seen(parts: Parts<'_>) -> Observed {
+    let (context, cluster, sight) = (parts.context, parts.cluster, Sight::of(parts));
+    let found = Box::pin(workloads(parts, &sight)).await;
+    let mut groups = found.groups;
+    let (controllers, names) = (controllers_to_ask(parts), names_of(&groups));
+    let addresses = parts.build().names().name_server_addresses();
+    let admin = parts.identified_admin().await;
+    let name_servers = addresses
+        .into_iter()
+        .map(|name| NameServerToAsk {
+            address: parts.name_server_address(&name),
+            name,
+        })
+        .collect();
+    let asked = to_ask(parts, &sight, &groups);
+    let (views, said, ruled) = tokio::join!(
+        ask::name_servers(&admin, cluster.cluster_name(), name_servers),
+        ask::brokers(&admin, asked.clone()),
+        ask::controllers(&admin, controllers, &names)
+    );
+    for answer in said {
+        if let Some(group) = groups.get_mut(&answer.group) {
+            let mut broker = answer.broker;
+            if let (Answer::Known(seen), Some(pod)) = (&mut broker, group.pod(answer.ordinal)) {
+                seen.rejected = context.rejected(&pod.uid);
+            }
+            group.brokers.insert(answer.ordinal, broker);
+        }
+    }
+    for (index, group) in &mut groups {
+        if ha_keys::controllers(&cluster.spec) > 0 {
+            let status = parts.group(*index).and_then(|group| group.status);
+            let status = status.unwrap_or_default();
+            replicas::add(group, &ruled, &status);
+            let own = asked.iter().filter(|ask| ask.group == *index);
+            let addresses = own.filter_map(|ask| Some((ask.ordinal, ask.intended.as_deref()?)));
+            group.identify_silent(addresses);
+            group.steady_impairments(&status);
+        }
+        ask_classes(parts, &sight, *index, group).await;
+    }
+    Box::pin(tables::add(parts, &admin, &asked, &mut groups)).await;
+    backlog::add(parts, &admin, &asked, &mut groups).await;
+    Observed {
+        fresh: true,
+        cluster: found.cluster,
+        name_servers: NameServersSeen {
+            objects: parts.state(Component::NameServers, false, &sight.made),
+            views,
+            ..found.name_servers
+        },
+        controllers: ControllersSeen {
+            objects: parts.state(Component::Controllers, false, &sight.made),
+            views: ruled.views,
+            members: ruled.members,
+            term: ruled.term,
+            config: ruled.config,
+            ..found.controllers
+        },
+        proxies: proxies(parts, &sight).await,
+        security: SecuritySeen::default(),
+        archive: ArchiveSeen::default(),
+        migration: MigrationSeen::default(),
+        outside: outside::look(parts, &sight.pods),
+        listeners: placement::endpoints(parts, &sight.pods),
+        groups,
+    }
+}
+
+fn shared(parts: Parts<'_>, sight: &Sight) -> ClusterSeen {
+    let (cluster, build) = (parts.cluster, parts.build());
+    ClusterSeen {
+        uid: cluster.uid().unwrap_or_default(),
+        has_finalizer: cluster.finalizers().iter().any(|f| f == FINALIZER_CLUSTER),
+        volumes: own_volumes(sight),
+        undrained_volumes: kept_volumes::undrained(parts),
+        missing_kinds: parts.missing_kinds(),
+        pending_balancers: outside::pending(parts),
+        tells_balancers: build.is_balanced() && build.advertised_from() == AdvertisedFrom::Service,
+        objects: parts.state(Component::Shared, false, &sight.made),
+    }
+}
+
+/// Disks that belong to no broker group.
+fn own_volumes(sight: &Sight) -> Vec<VolumeSeen> {
+    let claims = sight.claims.iter();
+    claims
+        .filter(|claim| !claim.labels().contains_key(LABEL_GROUP))
+        .map(|claim| VolumeSeen::of(claim, None))
+        .collect()
+}
+
+fn controllers_to_ask(parts: Parts<'_>) -> Vec<(i32, Result<String, String>)> {
+    (0..ha_keys::controllers(&parts.cluster.spec))
+        .map(|ordinal| (ordinal, parts.controller_address(ordinal)))
+        .collect()
+}
+
+fn names_of(groups: &BTreeMap<i32, GroupSeen>) -> Vec<BrokerName> {
+    let names = groups.values();
+    names
+        .filter_map(|group| BrokerName::parse(&group.broker_name).ok())
+        .collect()
+}
+
+async fn proxies(parts: Parts<'_>, sight: &Sight) -> ProxiesSeen {
+    let deployments = &parts.context.stores.deployments;
+    let found = deployments.named(parts.namespace(), &parts.build().names().proxy());
+    let status = found
+        .as_ref()
+        .and_then(|deployment| deployment.status.as_ref());
+    ProxiesSeen {
+        objects: parts.state(Component::Proxies, false, &sight.made),
+        exists: found.is_some(),
+        ready: status
+            .and_then(|status| status.ready_replicas)
+            .unwrap_or_default(),
+        pods: pods(parts, sight, (BuildComponent::Proxy, None)).await,
+        refused: status.and_then(refused::of_deployment),
+    }
+}
+
+/// Groups that shall be there, and groups of which anything is left.
+fn indexes(parts: Parts<'_>, sight: &Sight) -> BTreeSet<i32> {
+    let (namespace, name) = (parts.namespace(), parts.cluster.name_any());
+    let mut found: BTreeSet<i32> = (0..parts.cluster.spec.brokers.groups).collect();
+    let of_groups = parts.context.stores.groups.of_cluster(namespace, &name);
+    found.extend(
+        of_groups
+            .iter()
+            .filter_map(|group| Some(group.0.as_ref().ok()?.spec.index)),
+    );
+    let label = |labels: &BTreeMap<String, String>| labels.get(LABEL_GROUP)?.parse::<i32>().ok();
+    found.extend(sight.sets.iter().filter_map(|set| label(set.labels())));
+    found.extend(sight.pods.iter().filter_map(|pod| label(pod.labels())));
+    let services = parts.context.stores.services.of_cluster(namespace, &name);
+    found.extend(
+        services
+            .iter()
+            .filter_map(|service| label(service.labels())),
+    );
+    found
+}
+
+async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
+    let names = parts.build().names();
+    let object = parts.group(index);
+    let status = object.as_ref().and_then(|group| group.status.clone());
+    let status = status.unwrap_or_default();
+    let drained = index >= parts.cluster.spec.brokers.groups;
+    let label = index.to_string();
+    let is_of = |labels: &BTreeMap<String, String>| labels.get(LABEL_GROUP) == Some(&label);
+    let set = set(parts, sight, Component::Group(index)).await;
+    let (mut volumes, mut older_disks) = (BTreeMap::new(), false);
+    for claim in sight.claims.iter().filter(|claim| is_of(claim.labels())) {
+        let is_drained = claim
+            .annotations()
+            .get(ANNOTATION_DRAINED)
+            .is_some_and(|it| it == "true");
+        older_disks |= !is_drained && is_older(claim, object.as_ref());
+        if let Some(ordinal) = ordinal_of(&claim.name_any()) {
+            volumes.insert(ordinal, VolumeSeen::of(claim, None));
+        }
+    }
+    GroupSeen {
+        broker_name: names.broker_name(index),
+        objects: parts.state(Component::Group(index), drained, &sight.made),
+        cordoned: object.as_ref().is_some_and(|group| {
+            let word = group.annotations().get(ANNOTATION_CORDON);
+            word.is_some_and(|word| word == "true")
+        }),
+        last_home_of: topics::homeless(parts.context, parts.cluster, index),
+        has_objects: object.is_some() || set.is_some(),
+        set,
+        temporary: parts.temporary(index),
+        members_next: (!drained).then(|| parts.members(index)),
+        pods: pods(parts, sight, (BuildComponent::Broker, Some(index))).await,
+        volumes,
+        brokers: BTreeMap::new(),
+        silent_ids: BTreeMap::new(),
+        backlog: None,
+        sync: None,
+        migration: None,
+        diverged: BTreeSet::new(),
+        opened: status.opened,
+        being_made: is_being_made(&status),
+        older_disks,
+        managed_keys: status.managed_keys.into_iter().collect(),
+        drain_phase: status.drain.as_ref().map(|drain| drain.phase),
+        drain_since: status.drain.as_ref().map(|drain| timestamp(&drain.since)),
+        closed_at: (status.drain.as_ref())
+            .and_then(|drain| drain.closed_at.as_ref().map(timestamp)),
+    }
+}
+
+/// Whether a disk is older than the object whose status says if its group ever took messages.
+fn is_older(claim: &PersistentVolumeClaim, group: Option<&BrokerGroup>) -> bool {
+    group.is_none_or(|group| claim.creation_timestamp() < group.creation_timestamp())
+}
+
+async fn set(parts: Parts<'_>, sight: &Sight, component: Component) -> Option<SetSeen> {
+    let name = parts.set_name(component);
+    let set = sight.sets.iter().find(|set| set.name_any() == name)?;
+    let (spec, status) = (set.spec.as_ref(), set.status.as_ref());
+    // Until its controller has seen the newest template, the revision is that of an older one.
+    let current = status.is_some_and(|s| s.observed_generation >= set.metadata.generation);
+    let storage = claim_template(set).map(Storage::from).unwrap_or_default();
+    Some(SetSeen {
+        uid: set.uid().unwrap_or_default(),
+        replicas: spec.and_then(|spec| spec.replicas).unwrap_or(1),
+        update_revision: status
+            .filter(|_| current)
+            .and_then(|status| status.update_revision.clone()),
+        class_problem: Box::pin(class_problem(parts, component, &storage)).await,
+        storage,
+        deleting: set.metadata.deletion_timestamp.is_some(),
+        refused: None,
+    })
+}
+
+/// Asked only while the manifest names another class than the claim template `has`.
+async fn class_problem(parts: Parts<'_>, component: Component, has: &Storage) -> Option<String> {
+    let spec = &parts.cluster.spec;
+    let wanted = match component {
+        Component::Group(_) => &spec.brokers.storage.class,
+        Component::Controllers => &spec.controller.as_ref()?.storage.class,
+        _ => &spec.name_server.storage.as_ref()?.class,
+    };
+    let class = wanted.as_ref().filter(|_| *wanted != has.class)?;
+    let api: Api<StorageClass> = Api::all(parts.context.client.clone());
+    let is_missing = matches!(timeout(DEADLINE, api.get_opt(class)).await, Ok(Ok(None)));
+    is_missing
+        .then(|| format!("StorageClass {class} does not exist: create it, or revert the edit"))
+}
+
+async fn pods(
+    parts: Parts<'_>,
+    sight: &Sight,
+    (component, group): (BuildComponent, Option<i32>),
+) -> Vec<PodSeen> {
+    let label = group.map(|index| index.to_string());
+    let mut seen = Vec::new();
+    for pod in &sight.pods {
+        if pod.labels().get(LABEL_GROUP) != label.as_ref()
+            || !is_of(pod, component)
+            || (component == BuildComponent::Proxy
+                && (is_over(pod) || pod.metadata.deletion_timestamp.is_some()))
+        {
+            continue;
+        }
+        let mut first = PodSeen::of(pod, &[], sight.now);
+        let restores = group.is_some_and(|index| archive::excuses(parts, index, sight.now))
+            && named(pod, HTTP_PORT_NAME).is_ok();
+        (first.stuck).take_if(|stuck| restores && stuck.reason == StuckReason::NotReady);
+        let waits = !first.ready
+            && !restores
+            && (first.stuck.as_ref()).is_none_or(|stuck| stuck.reason == StuckReason::NotReady)
+            && !first.deleting
+            && sight.now.since(first.created_at) > ASK_EVENTS_AFTER_MILLIS;
+        let mut found = if waits {
+            let warnings = warnings(parts, pod).await;
+            PodSeen::of(pod, &warnings, sight.now)
+        } else {
+            first
+        };
+        found.node_closed = is_on_closed_node(parts, &found);
+        let nodes = parts.context.stores.nodes.as_ref();
+        let volume_node = lost_node::node_of_volume(parts.context, &found, &sight.claims).await;
+        if let Some(node) = lost_node::of(&found, nodes, volume_node.as_ref()) {
+            found.lose_node(node);
+        }
+        found.stranded =
+            Box::pin(stranded::judge(parts, pod, (component, group))).await == Some(true);
+        found.zone = placement::zone(parts, pod);
+        found.listener_addresses = placement::listener_addresses(parts, pod);
+        seen.push(found);
+    }
+    seen.sort_by(|a, b| (a.ordinal, &a.name).cmp(&(b.ordinal, &b.name)));
+    seen
+}
+
+fn is_on_closed_node(parts: Parts<'_>, pod: &PodSeen) -> bool {
+    let nodes = parts.context.stores.nodes.as_ref();
+    let node = pod
+        .node
+        .as_ref()
+        .and_then(|name| nodes?.get(&ObjectRef::new(name)));
+    node.is_some_and(|node| nodes::is_closed(&node))
+}
+
+/// Reasons and messages of a pod's Warning events; none if they cannot be had.
+async fn warnings(parts: Parts<'_>, pod: &Pod) -> Vec<(String, String)> {
+    let uid = pod.uid().unwrap_or_default();
+    let events = events(parts, &format!("involvedObject.uid={uid},type=Warning")).await;
+    events
+        .into_iter()
+        .filter_map(|event| Some((event.reason?, event.message.unwrap_or_default())))
+        .collect()
+}
+
+/// The events that have these fields; none if they cannot be had.
+pub(crate) async fn events(parts: Parts<'_>, fields: &str) -> Vec<Event> {
+    let api: Api<Event> = Api::namespaced(parts.context.client.clone(), parts.namespace());
+    let params = ListParams::default().fields(fields).limit(EVENTS_MAX);
+    match timeout(DEADLINE, api.list(&params)).await {
+        Ok(Ok(events)) => events.items,
+        Ok(Err(error)) => {
+            tracing::debug!(fields, %error, "cannot list events");
+            Vec::new()
+        }
+        Err(_) => Vec::new(),
+    }
+}
+
+/// Adds whether their classes can grow them to the disks that should grow; asked only then.
+async fn ask_classes(parts: Parts<'_>, sight: &Sight, index: i32, group: &mut GroupSeen) {
+    let brokers = &parts.cluster.spec.brokers;
+    let expand = brokers.storage.auto_expand.as_ref();
+    for (ordinal, volume) in &mut group.volumes {
+        let broker = group.brokers.get(ordinal).and_then(Answer::known);
+        let full = expand.zip(broker).is_some_and(|(expand, broker)| {
+            i64::from(broker.disk_used_permille) >= i64::from(expand.threshold_percent) * 10
+        });
+        let mut claims = sight.claims.iter();
+        if (full || volume.requested < brokers.storage_size(index).bytes())
+            && let Some(claim) = claims.find(|claim| claim.name_any() == volume.name)
+        {
+            volume.expandable = expandable(parts, claim).await;
+        }
+    }
+}
+
+async fn expandable(parts: Parts<'_>, claim: &PersistentVolumeClaim) -> Option<bool> {
+    let class = claim.spec.as_ref()?.storage_class_name.as_ref()?;
+    let api: Api<StorageClass> = Api::all(parts.context.client.clone());
+    match timeout(DEADLINE, api.get(class)).await {
+        Ok(Ok(class)) => Some(class.allow_volume_expansion.unwrap_or(false)),
+        _ => None,
+    }
+}
+
+/// Every broker pod, with how it can be asked.
+fn to_ask(parts: Parts<'_>, sight: &Sight, groups: &BTreeMap<i32, GroupSeen>) -> Vec<BrokerToAsk> {
+    let build = parts.build();
+    let mut asked = Vec::new();
+    for (index, group) in groups {
+        let facts = parts.facts(*index).unwrap_or_default();
+        for pod in &group.pods {
+            let found = sight.pods.iter().find(|found| found.name_any() == pod.name);
+            let address = found.map_or_else(
+                || Err("the pod is gone".to_owned()),
+                |found| broker_address(found),
+            );
+            // Alone a broker takes nobody's messages away but its own for a while.
+            let page = found
+                .filter(|_| group.pods.len() > 1)
+                .and_then(|found| named(found, HTTP_PORT_NAME).ok());
+            asked.push(BrokerToAsk {
+                group: *index,
+                ordinal: pod.ordinal,
+                address,
+                page,
+                intended: facts
+                    .addresses
+                    .get(&pod.name)
+                    .or_else(|| own_address(build.advertised_from(), found?))
+                    .map(|ip| socket_text(ip, build.advertised_port(*index, pod.ordinal))),
+            });
+        }
+    }
+    asked
+}
+
+/// What a pod tells clients that learns its address from Kubernetes when it starts.
+fn own_address(from: AdvertisedFrom, pod: &Pod) -> Option<&String> {
+    let status = pod.status.as_ref()?;
+    match from {
+        AdvertisedFrom::PodIP => status.pod_ip.as_ref(),
+        AdvertisedFrom::HostIP => status.host_ip.as_ref(),
+        AdvertisedFrom::Service | AdvertisedFrom::Template | AdvertisedFrom::Annotation => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_broker_that_learns_its_address_from_kubernetes_is_expected_to_tell_that_one() {
+        let status = json!({"podIP": "10.1.0.7", "hostIP": "192.0.2.4"});
+        let pod: Pod = serde_json::from_value(json!({"status": status})).unwrap();
+        let told = |from| own_address(from, &pod).map(String::as_str);
+        assert_eq!(told(AdvertisedFrom::PodIP), Some("10.1.0.7"));
+        assert_eq!(told(AdvertisedFrom::HostIP), Some("192.0.2.4"));
+        // These are known before there is a pod, or to the network alone.
+        assert_eq!(told(AdvertisedFrom::Service), None);
+        assert_eq!(told(AdvertisedFrom::Annotation), None);
+    }
+
+    #[test]
+    fn a_disk_is_older_than_a_broker_group_that_is_gone_or_was_made_anew() {
+        let claim: PersistentVolumeClaim = serde_json::from_value(
+            json!({"metadata": {"creationTimestamp": "2026-01-02T03:04:05Z"}}),
+        )
+        .unwrap();
+        let group = |made: &str| -> BrokerGroup {
+            serde_json::from_value(json!({
+                "apiVersion": "rocketmq.rs/v1alpha1", "kind": "BrokerGroup",
+                "metadata": {"name": "shop-broker-0", "creationTimestamp": made},
+                "spec": {
+                    "cluster": "shop", "index": 0, "brokerName": "broker-0", "members": 1,
+                    "minInSync": 1, "storageSize": "1Gi",
+                },
+            }))
+            .unwrap()
+        };
+        assert!(is_older(&claim, None));
+        assert!(is_older(&claim, Some(&group("2026-01-02T03:04:06Z"))));
+        // Both may be made within a second.
+        assert!(!is_older(&claim, Some(&group("2026-01-02T03:04:05Z"))));
+    }
+
+    #[test]
+    fn what_is_left_of_an_evicted_pod_is_over() {
+        let pod = |phase: &str| -> Pod {
+            serde_json::from_value(json!({"status": {"phase": phase}})).unwrap()
+        };
+        assert!(is_over(&pod("Failed")) && !is_over(&pod("Pending")));
+    }
+}

@@ -5,9 +5,7 @@
 //! of a group that takes sends may take them too, and a master leaves a node or a disk that goes. The guard
 //! lets nothing else pass.
 
-use super::{Desired, Draft, Step, SwitchReason, group, labels, members};
-use crate::observe::{GroupSeen, Observed, PodSeen};
-use rmq_operator_api::is_downgrade;
+use super::{Draft, group, labels, members};
 
 pub(super) fn plan(draft: &mut Draft<'_>) {
     let observed = draft.observed;
@@ -17,58 +15,5 @@ pub(super) fn plan(draft: &mut Draft<'_>) {
             group::open_heirs(draft, *index, seen);
             members::leave(draft, *index, seen);
         }
-    }
-}
-
-/// Why nothing of the manifest is carried out, if so.
-pub(crate) fn held(observed: &Observed, desired: &Desired) -> Option<String> {
-    let version = &desired.version;
-    if desired.faulty {
-        return Some("the manifest cannot be applied".to_owned());
-    }
-    let operator = desired.operator_version.as_ref();
-    if let Some(operator) = operator.filter(|operator| is_downgrade(version, operator)) {
-        return Some(format!(
-            "version {version} is newer than this operator, {operator}: upgrade the operator first"
-        ));
-    }
-    let older = newer_version(observed, desired).map(|running| {
-        format!(
-            "version {version} is older than the running version {running} and may be unable \
-                 to read its files: set spec.version to {running} or newer"
-        )
-    });
-    older.or_else(|| desired.unreadable_state.clone())
-}
-
-/// The version that all pods run, if the one asked for cannot follow it. While only some pods have
-/// been updated the way back is open, and so it is while none of the new ones ever served.
-fn newer_version<'a>(observed: &'a Observed, desired: &'a Desired) -> Option<&'a str> {
-    let last = desired.last_version.as_deref();
-    let pods = observed.groups.values().flat_map(|group| &group.pods);
-    let mut versions = pods.clone().map(|pod| pod.version.as_deref());
-    let running = match versions.next() {
-        Some(first) => first
-            .filter(|_| versions.all(|version| version == first))
-            .filter(|first| last == Some(first) || pods.clone().any(PodSeen::is_healthy)),
-        // They sleep, or the only one was deleted a moment ago; their files are there.
-        None if observed.opened_once() => last,
-        None => None,
-    };
-    running.filter(|running| is_downgrade(running, &desired.version))
-}
-
-/// Whether a step keeps in service what is there, and rests on no manifest.
-pub(crate) fn keeps_service(observed: &Observed, step: &Step) -> bool {
-    match step {
-        Step::LabelPod { .. } => true,
-        Step::SwitchOver { why, .. } => {
-            matches!(why, SwitchReason::NodeCloses | SwitchReason::DiskGoes)
-        }
-        Step::OpenGroup { group, ordinal } => {
-            let master = observed.groups.get(group).and_then(GroupSeen::master);
-            master.is_some_and(|master| master != *ordinal)
-        }
-        _ => false,
     }
 }

@@ -3,9 +3,11 @@
 //! **Invariant:** one at a time, the leader last, and only while all others agree on who leads: those
 //! that are left are a majority that has everything.
 
+use super::Draft;
+use super::name_servers::different;
 use super::roll::{away, held, held_by, may_go_now, restart, soaking};
-use super::{Component, Desired, Draft, RestartReason, Step, WaitKind, name_servers::different};
-use crate::observe::{ObjectsState, Observed, PodSeen, VolumeSeen};
+use crate::model::servers::is_unused_controller_disk;
+use crate::model::{Component, ObjectsState, PodSeen, RestartReason, Step, VolumeSeen, WaitKind};
 
 pub(super) fn plan(draft: &mut Draft<'_>) {
     let seen = &draft.observed.controllers;
@@ -67,22 +69,9 @@ fn members(draft: &mut Draft<'_>) {
 fn unused<'a>(draft: &Draft<'a>) -> Option<&'a VolumeSeen> {
     let observed = draft.observed;
     let mut volumes = observed.cluster.volumes.iter();
-    volumes.find(|volume| !volume.deleting && is_unused(observed, draft.desired, &volume.name))
-}
-
-/// Whether a claim is that of a controller that is not there any more.
-pub(crate) fn is_unused(observed: &Observed, desired: &Desired, claim: &str) -> bool {
-    let seen = &observed.controllers;
-    let of = claim.strip_prefix(&format!("data-{}-controller-", desired.name));
-    let ordinal = of.and_then(|ordinal| ordinal.parse::<i32>().ok());
-    let running = seen.set.as_ref().map_or(i32::MAX, |set| set.replicas);
-    running > 0
-        && !seen.members.is_empty()
-        && ordinal.is_some_and(|ordinal| {
-            ordinal >= running.max(desired.controllers.target)
-                && !seen.members.contains(&ordinal)
-                && !seen.pods.iter().any(|pod| pod.ordinal == ordinal)
-        })
+    volumes.find(|volume| {
+        !volume.deleting && is_unused_controller_disk(observed, draft.desired, &volume.name)
+    })
 }
 
 /// Whether brokers would find a leader among the controllers that they need.
@@ -143,7 +132,10 @@ pub(super) fn roll(draft: &mut Draft<'_>) -> bool {
     let others = || seen.pods.iter().filter(|other| other.name != pod.name);
     if let Some(broken) = others().find(|other| !other.is_healthy()) {
         let wait = held_by(broken, WaitKind::Rollout);
-        draft.plan.waits.push(super::Wait { component, ..wait });
+        draft
+            .plan
+            .waits
+            .push(crate::model::Wait { component, ..wait });
         return true;
     }
     if let Some(wait) = away(seen.set.as_ref(), &seen.pods, component) {

@@ -3,7 +3,8 @@
 //! **Invariant:** everything but disks goes by ownership; a disk is deleted only when
 //! `deletionPolicy.pvc` says so.
 
-use super::{Component, Draft, Step, WaitKind};
+use super::Draft;
+use crate::model::{Component, Step, WaitKind};
 
 pub(super) fn plan(draft: &mut Draft<'_>) {
     if !draft.observed.cluster.has_finalizer {

@@ -3,8 +3,8 @@
 //! **Invariant:** a member on a lost node is replaced only if the manifest opts in and the node has stayed lost for
 //! the time it gives. The guard decides whether the other members hold everything.
 
-use super::{Component, Draft, GroupWanted, WaitKind, volumes};
-use crate::observe::GroupSeen;
+use super::{Draft, volumes};
+use crate::model::{Component, GroupSeen, GroupWanted, WaitKind};
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWanted) {
     let component = Component::Group(index);

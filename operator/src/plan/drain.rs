@@ -4,8 +4,8 @@
 //! then adding the group to the manifest again takes the removal back. Time alone never removes. Where that
 //! status was lost, the group is made anew and drained again.
 
-use super::{Component, Desired, Draft, Step, Wait, WaitKind};
-use crate::observe::{Answer, GroupSeen, Observed};
+use super::Draft;
+use crate::model::{Answer, Component, Desired, GroupSeen, Observed, Step, Wait, WaitKind};
 use rmq_operator_api::ScaleInPolicy;
 
 /// Lets a removal end that has begun to delete volumes, although the manifest has the group again. The controllers

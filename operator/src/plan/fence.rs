@@ -4,8 +4,8 @@
 //! then; so does one that the controllers choose because nobody else has everything. A member that is out
 //! of service copies from its master as before, and counts where messages are acknowledged.
 
-use super::{Draft, GroupWanted, Step};
-use crate::observe::{GroupSeen, PodSeen};
+use super::Draft;
+use crate::model::{GroupSeen, GroupWanted, PodSeen, Step};
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWanted) {
     if draft.disturbs(index) {

@@ -6,13 +6,12 @@
 
 use super::name_servers::{different, same_value, some_ready};
 use super::{
-    Component, Draft, GroupWanted, Step, WaitKind, controllers, disruptions, drain, fence, labels,
-    members, moves, restore, volumes,
+    Draft, controllers, disruptions, drain, fence, labels, members, moves, restore, volumes,
 };
 use crate::guard::{self, Metadata};
-use crate::ha_keys::EXPECTED_MEMBERS;
-use crate::observe::model::KEY_NAME_SERVERS;
-use crate::observe::{BrokerSeen, GroupSeen, Observed};
+use crate::model::observed::KEY_NAME_SERVERS;
+use crate::model::{BrokerSeen, Component, GroupSeen, GroupWanted, Observed, Step, WaitKind};
+use crate::spec::ha_keys::EXPECTED_MEMBERS;
 use rmq_protocol::body::{MigrationPhase, MigrationStatus};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,10 +3,10 @@
 //! **Invariant:** the old master is unlabelled first, and an epoch never goes back. A pod that nobody
 //! could ask keeps its labels, unless another one is master by now.
 
-use super::{Draft, Step};
+use super::Draft;
 use crate::build::config::LEARNER;
-use crate::observe::model_pod::role_label;
-use crate::observe::{BrokerSeen, GroupSeen, PodSeen};
+use crate::build::labels::role_label;
+use crate::model::{BrokerSeen, GroupSeen, PodSeen, Step};
 use rmq_operator_api::MemberRole;
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {

@@ -3,9 +3,11 @@
 //! **Invariant:** it comes after all other work, one group at a time, and is never waited for. It chooses no member
 //! that another rule would move the master away from, and each return doubles the wait before the next.
 
-use super::{Component, Draft, GroupWanted, Step, SwitchReason, WaitKind, members};
+use super::{Draft, members};
 use crate::guard;
-use crate::observe::{DISK_FULL_PERMILLE, GroupSeen, PodSeen};
+use crate::model::{
+    Component, DISK_FULL_PERMILLE, GroupSeen, GroupWanted, PodSeen, Step, SwitchReason, WaitKind,
+};
 
 /// Two route refreshes, so that every client has found the present master.
 const CALM_MILLIS: i64 = 60_000;

@@ -7,7 +7,6 @@
 mod care;
 mod controllers;
 mod delete;
-pub mod desired;
 mod disruptions;
 mod drain;
 mod fence;
@@ -22,26 +21,15 @@ mod placement;
 mod restore;
 pub mod roll;
 pub mod stand_in;
-pub mod step;
 mod volumes;
-mod window;
 
 use crate::guard;
-use crate::observe::{ObjectsState, Observed};
+use crate::model::{Component, Desired, ObjectsState, Observed, Step, Wait, WaitKind, held};
 use rmq_types::Timestamp;
 
-pub(crate) use care::{held, keeps_service};
-pub(crate) use controllers::is_unused as is_unused_controller_disk;
-pub use desired::{
-    ControllersWanted, Desired, ExpandWanted, GroupWanted, NameServersWanted, ReadsWanted,
-    ScaleInWanted, UpdateWanted,
-};
 pub(crate) use drain::finish_removals;
 pub(crate) use labels::role as member_role;
-pub use members::{candidates_now, members_now};
-pub(crate) use own_volumes::Servers;
 pub(crate) use roll::unsafe_to_restart;
-pub use step::{Component, RestartReason, Step, SwitchReason, Wait, WaitKind};
 
 /// What to do next, and what is waited for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

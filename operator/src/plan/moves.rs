@@ -5,13 +5,15 @@
 //! number of whole copies never falls, unless a person has allowed it. Who still has to move follows from the
 //! volumes, so a reverted edit is a move like any other.
 
-use super::SwitchReason::DiskGoes;
-use super::{Component, Draft, GroupWanted, Step, WaitKind, members, roll, volumes};
-use crate::observe::TemporaryPhase::{self, Leaving, Needed, NoRoom};
-use crate::observe::{
-    BrokerSeen, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, VolumePhase,
+use super::{Draft, members, roll, volumes};
+use crate::model::SwitchReason::DiskGoes;
+use crate::model::TemporaryPhase::{self, Leaving, Needed, NoRoom};
+use crate::model::moves::{due, incomplete, is_blank, is_due};
+use crate::model::units::{rounded, sized};
+use crate::model::{
+    BrokerSeen, Component, GroupSeen, GroupWanted, ObjectsState, PodSeen, Step, VolumePhase,
+    WaitKind,
 };
-use crate::status::{rounded, sized};
 use rmq_operator_api::keys::ANNOTATION_MOVE_IN_PLACE;
 use std::cmp::Reverse;
 
@@ -20,31 +22,8 @@ const COPY_RATE: &str = "haCopyBytesPerSecond";
 const COPY_RATE_DEFAULT: &str = "33554432";
 /// The rest of a volume is for indexes, and keeps it below the mark at which a broker deletes unexpired files.
 const LOG_PERCENT_MAX: i64 = 70;
-/// A learner is never in sync. One that is this close has completed its copy.
-const LEARNER_LAG_BYTES: i64 = 16 << 20;
 /// How long a requested replacement waits for a node for the temporary member.
 const ROOM_WITHIN_MILLIS: i64 = 60_000;
-
-/// Whether a move replaces this member. Lost volumes and lost nodes have rules of their own.
-pub(crate) fn is_due(seen: &GroupSeen, wanted: &GroupWanted, pod: &PodSeen) -> bool {
-    let is_half_done = seen.extra().is_some() && seen.disk_goes(pod.ordinal);
-    (pod.replace_asked || is_half_done || seen.is_misplaced(pod, &wanted.storage))
-        && pod.ordinal < wanted.members
-        && pod.lost_node.is_none()
-        && !seen.is_replaced_at_once(pod)
-        && !seen.volume_is(pod.ordinal, VolumePhase::Lost)
-}
-
-/// The members that have yet to move.
-pub(crate) fn due<'a>(seen: &'a GroupSeen, wanted: &GroupWanted) -> Vec<&'a PodSeen> {
-    let pods = seen.pods.iter();
-    pods.filter(|pod| is_due(seen, wanted, pod)).collect()
-}
-
-/// Whether the member's volume has never existed, so that nothing goes with its claim.
-pub(crate) fn is_blank(seen: &GroupSeen, pod: &PodSeen) -> bool {
-    !pod.ready && seen.volume_is(pod.ordinal, VolumePhase::Pending)
-}
 
 /// Why the members that are due cannot move at all, with the remedy.
 pub(crate) fn refusal(seen: &GroupSeen, wanted: &GroupWanted, log_bytes: i64) -> Option<String> {
@@ -61,32 +40,6 @@ pub(crate) fn refusal(seen: &GroupSeen, wanted: &GroupWanted, log_bytes: i64) ->
     let alone = "only controllers can hand its log over: set spec.controller.replicas";
     let class = seen.set.as_ref().and_then(|set| set.class_problem.clone());
     class.or_else(|| seen.sync.is_none().then(|| alone.to_owned()))
-}
-
-/// The first other member that could not stand in for member `leaving`.
-pub(crate) fn incomplete(seen: &GroupSeen, wanted: &GroupWanted, leaving: i32) -> Option<i32> {
-    let master = seen.master().and_then(|at| seen.broker(at));
-    // The temporary member may keep files that had expired before the others were copied.
-    let own = seen.broker(leaving).filter(|_| leaving < wanted.members);
-    let is_whole = |at: i32| {
-        let (pod, broker, master) = (seen.pod(at)?, seen.broker(at)?, master?);
-        let (has, needs) = (&broker.store, &own.unwrap_or(master).store);
-        let has_learned = at < wanted.members
-            && wanted.learns(at)
-            && master.max_offset.saturating_sub(broker.max_offset) < LEARNER_LAG_BYTES;
-        let is_due = is_due(seen, wanted, pod);
-        let has_all = has.start <= needs.start && has.damaged_ranges <= needs.damaged_ranges;
-        Some(
-            pod.is_healthy()
-                && !seen.disk_goes(at)
-                && (seen.in_sync(at) || has_learned)
-                && (has_all || (is_due && seen.extra().is_some()))
-                && (is_due || broker.disk_used_permille < DISK_FULL_PERMILLE)
-                && (broker.takes_sends() || !master.takes_sends()),
-        )
-    };
-    let mut all = seen.extra().into_iter().chain(0..wanted.members);
-    all.find(|at| *at != leaving && is_whole(*at) != Some(true))
 }
 
 /// Limits copies while there is a temporary member, unless somebody has chosen a rate. A repair is not held back.

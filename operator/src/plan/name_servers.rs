@@ -3,8 +3,8 @@
 //! **Invariant:** a NameServer goes only after every broker that answers has left it, and no broker
 //! is restarted for a change of their list.
 
-use super::{Component, Draft, Step, WaitKind};
-use crate::observe::{Answer, ObjectsState};
+use super::Draft;
+use crate::model::{Answer, Component, ObjectsState, Step, WaitKind};
 use std::collections::BTreeMap;
 
 pub(super) fn plan(draft: &mut Draft<'_>) {
@@ -71,5 +71,5 @@ pub(super) fn some_ready(draft: &Draft<'_>) -> bool {
             .name_servers
             .pods
             .iter()
-            .any(crate::observe::PodSeen::is_healthy)
+            .any(crate::model::PodSeen::is_healthy)
 }

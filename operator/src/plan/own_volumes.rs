@@ -2,95 +2,10 @@
 //!
 //! **Invariant:** one server at a time gets an empty volume, and the guard sees to it that the others hold its state.
 
-use super::{Component, Desired, Draft, Step, WaitKind, roll};
-use crate::observe::{ObjectsState, Observed, PodSeen, SetSeen, Storage, VolumePhase, VolumeSeen};
-
-/// The controllers or the NameServers.
-pub(crate) struct Servers<'a> {
-    pub(crate) set: &'a SetSeen,
-    pub(crate) pods: &'a [PodSeen],
-    pub(crate) responding: Vec<&'a PodSeen>,
-    pub(crate) wanted: &'a Storage,
-    objects: ObjectsState,
-    component: Component,
-    observed: &'a Observed,
-}
-
-impl<'a> Servers<'a> {
-    pub(crate) fn of(
-        observed: &'a Observed,
-        desired: &'a Desired,
-        component: Component,
-    ) -> Option<Self> {
-        let (pods, responding, objects, wanted) = if component == Component::Controllers {
-            let it = &observed.controllers;
-            (
-                &it.pods,
-                it.responding().collect(),
-                it.objects,
-                &desired.controllers.storage,
-            )
-        } else {
-            let it = &observed.name_servers;
-            (
-                &it.pods,
-                it.responding().collect(),
-                it.objects,
-                &desired.name_servers.storage,
-            )
-        };
-        let set = component.set(observed).filter(|set| !set.deleting)?;
-        Some(Self {
-            set,
-            pods,
-            responding,
-            wanted,
-            objects,
-            component,
-            observed,
-        })
-    }
-
-    pub(crate) fn volume(&self, pod: &PodSeen) -> Option<&'a VolumeSeen> {
-        let mut all = self.observed.cluster.volumes.iter();
-        all.find(|it| it.name.strip_prefix("data-") == Some(&pod.name))
-    }
-
-    pub(crate) fn is_misplaced(&self, pod: &PodSeen) -> bool {
-        pod.stranded
-            || self
-                .volume(pod)
-                .is_some_and(|it| it.is_outdated(Some(self.set), self.wanted))
-    }
-
-    /// Whether nothing is lost with the pod's claim.
-    pub(crate) fn is_blank(&self, pod: &PodSeen) -> bool {
-        !pod.ready
-            && self
-                .volume(pod)
-                .is_none_or(|it| it.phase != VolumePhase::Bound)
-    }
-
-    /// Why the pod cannot move at all, with the remedy.
-    pub(crate) fn refusal(&self, pod: &PodSeen) -> Option<String> {
-        let alone = || {
-            format!(
-                "no other server holds its state: run three {}",
-                self.component
-            )
-        };
-        let class = self.set.class_problem.clone();
-        class.or_else(|| (self.set.replicas < 2 && !self.is_blank(pod)).then(alone))
-    }
-
-    fn replace(&self, pod: &PodSeen) -> Step {
-        Step::ReplaceServer {
-            component: self.component,
-            claim: self.volume(pod).map(|it| (it.name.clone(), it.uid.clone())),
-            pod: (pod.name.clone(), pod.uid.clone()),
-        }
-    }
-}
+use super::{Draft, roll};
+use crate::model::{
+    Component, ObjectsState, PodSeen, Servers, Step, VolumePhase, VolumeSeen, WaitKind,
+};
 
 pub(super) fn plan(draft: &mut Draft<'_>, component: Component) {
     let (observed, desired) = (draft.observed, draft.desired);

@@ -3,7 +3,7 @@
 //! **Invariant:** neither is part of a pod's template, so a change restarts nothing. A broker stores live keys
 //! on its volume and needs no operator to have them after a restart.
 
-use crate::observe::{BrokerSeen, GroupSeen};
+use crate::model::{BrokerSeen, GroupSeen};
 
 const LISTENERS: &str = "advertisedListeners";
 const ZONES: &str = "memberZones";

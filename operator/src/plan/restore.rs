@@ -3,9 +3,9 @@
 //! **Invariant:** its pods are unready on purpose and serve nobody, so they get a new template at once, whatever the
 //! update strategy says: a corrected source or a promotion reaches them in no other way.
 
+use super::Draft;
 use super::roll::restart;
-use super::{Component, Draft, RestartReason, WaitKind};
-use crate::observe::{GroupSeen, ObjectsState, PodSeen};
+use crate::model::{Component, GroupSeen, ObjectsState, PodSeen, RestartReason, WaitKind};
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
     let component = Component::Group(index);

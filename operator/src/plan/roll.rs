@@ -6,12 +6,12 @@
 //! first of which was healthy for the time of the canary, and within maintenance windows. All of it from the pods alone: a restart of
 //! the operator or a newer template changes nothing but the answer.
 
-use super::window::opens_at;
-use super::{
-    Component, Desired, Draft, GroupWanted, RestartReason, Step, SwitchReason, Wait, WaitKind,
-    controllers, members,
+use super::{Draft, controllers, members};
+use crate::model::window::opens_at;
+use crate::model::{
+    Answer, Component, Desired, GroupSeen, GroupWanted, ObjectsState, Observed, PodSeen,
+    RestartReason, Risk, SetSeen, Step, SwitchReason, Wait, WaitKind,
 };
-use crate::observe::{Answer, GroupSeen, ObjectsState, Observed, PodSeen, Risk, SetSeen};
 use rmq_operator_api::UpdateType;
 use rmq_types::Timestamp;
 

@@ -2,8 +2,11 @@
 //!
 //! **Invariant:** a disk never shrinks, and the only copy of anything is given up by the user alone.
 
-use super::{Component, Draft, GroupWanted, Step, WaitKind, moves};
-use crate::observe::{GroupSeen, ObjectsState, PodSeen, StuckReason, VolumePhase, VolumeSeen};
+use super::{Draft, moves};
+use crate::model::{
+    Component, GroupSeen, GroupWanted, ObjectsState, PodSeen, Step, StuckReason, VolumePhase,
+    VolumeSeen, WaitKind,
+};
 
 /// Whether the set is made anew in this pass, so that its objects are not applied.
 pub(super) fn plan(

@@ -1,53 +1,28 @@
-//! The operator as a process: watches, loops, lease, health.
+//! The operator as a process: it takes the lease, starts the watches, and runs one loop for each kind.
 //!
-//! A reconcile has the steps dereference, validate, observe, plan, guard, apply and status. `plan` and `guard` are
-//! functions of values; every step is found again from what is observed, so a pass may end after any write. The
-//! controllers choose the master: the operator asks them to move that role before it takes a master's pod, and no
-//! failover waits for it. A second, faster loop (`run/cluster/stand_in.rs`) asks only the controllers, and points the
-//! Service of a lost member at the master.
+//! Each object has a task. Periodic reconciles start one by one, and those of changed objects overtake them
+//! (`runtime/turns.rs`).
 //!
-//! Here, `runtime/` has the watches, queues and leader election, `observe/` collects a cluster's facts, `cluster/`
-//! carries out its plan, and `operation/` runs Operations. Kinds that live on brokers implement `BrokerResource` in
-//! `resources/`. Each object has a task. Periodic reconciles start one by one, and those of changed objects overtake them
-//! (`runtime/turns.rs`). A quota or a retention is removed from the brokers only if the status records that the spec
-//! had it (`managedSettings`). A shorter retention waits for an annotation: `resources/retention.rs` asks each master
-//! for a preview, and `cluster/default_retention.rs` compares with the groups' files.
-//!
-//! **Invariant:** whoever does not hold the lease writes nothing, and whoever loses it stands by. What is
-//! decided, is decided by pure code elsewhere; here facts are fetched and steps carried out.
+//! **Invariant:** only the holder of the lease writes, and an operator that loses the lease stands by.
 
-mod cluster;
-mod observe;
-mod operation;
-mod resources;
-mod runtime;
-pub(crate) mod security;
+pub use crate::reconcile::cluster::preview::{ObjectChange, Preview, PreviewError, preview};
+pub use crate::resources::lite::{check_binding, lite_topic_expiry};
+pub use crate::runtime::guarded::Guarded;
+pub use crate::runtime::health::OperatorProbe;
+pub use crate::runtime::lease::LeaseError;
+pub use crate::runtime::options::OperatorOptions;
+pub use crate::runtime::scope::ListError;
+pub use crate::runtime::time_limit::time_limited;
 
-pub(crate) use cluster::default_retention::{shorter_log, why_default_stays};
-pub use cluster::preview::{ObjectChange, Preview, PreviewError, preview};
-pub(crate) use resources::consumer_group::{dead_letters, wanted as wanted_group};
-pub(crate) use resources::lite::ExpiryWish;
-pub use resources::lite::{check_binding, lite_topic_expiry};
-pub(crate) use resources::quota::{QuotaTables, QuotaWish, user_quota};
-pub(crate) use resources::retention::{Applied, RetentionWish};
-pub(crate) use resources::topic::order::{Host, Order};
-pub(crate) use resources::topic::wanted as wanted_topic;
-pub(crate) use resources::{copied, teams::disable_at};
-pub use runtime::guarded::Guarded;
-pub use runtime::health::OperatorProbe;
-pub use runtime::lease::LeaseError;
-pub use runtime::options::OperatorOptions;
-pub use runtime::time_limit::time_limited;
-
-use cluster::stand_in;
+use crate::reconcile::cluster::stand_in;
+use crate::runtime::context::Context;
+use crate::runtime::control::{self, Reconcile};
+use crate::runtime::health;
+use crate::runtime::lease::Candidate;
+use crate::runtime::metrics::Metrics;
+use crate::runtime::scope::{Queue, Watches};
+use crate::runtime::store::Store;
 use kube::Client;
-use runtime::context::Context;
-use runtime::control::Reconcile;
-use runtime::lease::Candidate;
-use runtime::metrics::Metrics;
-use runtime::scope::{Queue, Watches};
-use runtime::store::Store;
-use runtime::{control, health};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::watch;

@@ -3,7 +3,7 @@
 //! **Invariant:** no server presents a certificate before all others trust its CA, and no CA is dropped while a
 //! server presents its certificate. Times are seconds since 1970.
 
-use super::keys::{CA_CERT, CA_KEY, TLS_CERT, TLS_KEY};
+use super::files::{CA_CERT, CA_KEY, TLS_CERT, TLS_KEY};
 use rmq_net::tls::{ClientTls, ClientTlsOptions, Pem, TlsError, Verify};
 use rmq_net::x509::{self, Certificate, Issued, Validity, X509Error};
 use rmq_operator_api::CertificatesSpec;

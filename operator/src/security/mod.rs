@@ -4,7 +4,7 @@
 
 pub(crate) mod accounts;
 pub(crate) mod certificates;
-pub mod keys;
+pub(crate) mod files;
 pub(crate) mod passwords;
 pub(crate) mod stage;
 

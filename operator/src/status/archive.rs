@@ -3,9 +3,9 @@
 //! **Invariant:** figures that move with time or traffic cause a status write once a minute at most, and the condition
 //! has only those of the status.
 
+use super::Facts;
 use super::conditions::{Conditions, Truth};
-use super::texts::shortened;
-use super::{Facts, rounded, time, timestamp};
+use crate::model::units::{rounded, shortened, time, timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use rmq_admin::{ArchiveTrouble, ArchiveView};
 use rmq_operator_api::{ClusterArchiveStatus, ConditionReason as R, ConditionType as T, GapStatus};

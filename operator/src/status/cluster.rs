@@ -4,10 +4,10 @@
 //! `Restored` and `Migrated` are set only in clusters that have an archive, a restore or a migration.
 
 use super::conditions::{Conditions, Truth, phase};
-use super::{Facts, health, replication, time, timestamp};
+use super::{Facts, health, replication};
 use crate::build::{PROXY_PORT, PROXY_REMOTING_PORT};
-use crate::observe::{Answer, GroupSeen, PodSeen};
-use crate::plan::{Component, Wait, WaitKind};
+use crate::model::units::{time, timestamp};
+use crate::model::{Answer, Component, GroupSeen, PodSeen, Wait, WaitKind};
 use rmq_admin::{ClusterView, GroupView};
 use rmq_operator_api::{
     BrokerGroupStatus, ConditionReason as R, ConditionType as T, ControllersStatus, Endpoints,
@@ -411,7 +411,7 @@ fn rollout(facts: &Facts<'_>, previous: &RocketMQClusterStatus) -> Option<Rollou
 fn first_outdated(facts: &Facts<'_>) -> Option<(String, String)> {
     let servers = &facts.observed.name_servers;
     let controllers = &facts.observed.controllers;
-    let outdated = |name: &str, set: Option<&crate::observe::SetSeen>, pods: &[PodSeen]| {
+    let outdated = |name: &str, set: Option<&crate::model::SetSeen>, pods: &[PodSeen]| {
         let id = set?.update_revision.clone()?;
         let is_outdated = pods.iter().any(|pod| pod.is_outdated(Some(&id)));
         is_outdated.then(|| (name.to_owned(), id))
@@ -435,7 +435,7 @@ fn waiting_on(facts: &Facts<'_>, wait: &Wait, before: Option<&WaitingOn>) -> Wai
         | Component::Controllers
         | Component::Proxies => wait.component.to_string(),
     });
-    let reason = super::texts::shortened(&wait.reason, 512);
+    let reason = crate::model::units::shortened(&wait.reason, 512);
     let since = before
         .filter(|before| before.pod == pod)
         .map_or_else(|| time(facts.now), |before| before.since.clone());

@@ -3,7 +3,7 @@
 //! **Invariant:** `lastTransitionTime` changes with the status alone, not with reason or message;
 //! the conditions stand in the order of [`ConditionType`].
 
-use super::texts::shortened;
+use crate::model::units::shortened;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use rmq_operator_api::{ConditionReason, ConditionType, Phase};
 

@@ -3,9 +3,10 @@
 //! **Invariant:** every command in it runs as written, without a shell in a pod. Log ends move with
 //! traffic, so they alone cause a status write only after an interval.
 
-use super::{Facts, time, timestamp, view};
-use crate::logs::{self, Remedies};
-use crate::observe::{DISK_FULL_PERMILLE, GroupSeen, PodSeen, StuckReason};
+use super::{Facts, view};
+use crate::model::logs::{self, Remedies};
+use crate::model::units::{time, timestamp};
+use crate::model::{DISK_FULL_PERMILLE, GroupSeen, PodSeen, StuckReason};
 use rmq_admin::Fault;
 use rmq_operator_api::{BrokerGroupStatus, ConditionReason, LogStatus, Trust, WaitingStatus};
 use rmq_types::Timestamp;
@@ -75,7 +76,7 @@ pub(super) fn log(
     if diverged && log.trust.is_none() {
         log.trust = Some(Trust::Diverged);
     }
-    let id = broker.map_or(crate::observe::NO_ID, |broker| broker.broker_id);
+    let id = broker.map_or(crate::model::NO_ID, |broker| broker.broker_id);
     let plugin = Plugin {
         facts,
         index,

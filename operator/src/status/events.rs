@@ -4,9 +4,8 @@
 
 use super::conditions::find;
 use super::group::is_being_made;
-use super::texts::shortened;
-use crate::logs;
-use crate::plan::Step;
+use crate::model::units::shortened;
+use crate::model::{Step, logs};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use rmq_operator_api::{
     BrokerGroupStatus, ClusterRestorePhase, ConditionReason as R, ConditionType as T, EventReason,
@@ -48,7 +47,7 @@ impl Note {
 pub fn of_step(step: &Step) -> Option<Note> {
     let text = step.to_string();
     let of_part = match step.component() {
-        crate::plan::Component::Group(index) => About::Group(index),
+        crate::model::Component::Group(index) => About::Group(index),
         _ => About::Cluster,
     };
     let (about, reason) = match step {

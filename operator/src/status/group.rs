@@ -8,10 +8,12 @@ use super::conditions::{Conditions, Truth, find};
 use super::health::{missing_on, name_server_name};
 use super::history::{EVICTION, history};
 use super::replication::{is_writable, lacking, read_routing, said};
-use super::texts::{rounded_bytes, rounded_millis, shortened, sized};
-use super::{Facts, durability, time, view};
-use crate::observe::{Answer, GroupSeen, NO_ID, PodSeen};
-use crate::plan::{Component, GroupWanted, Step, WaitKind, held, member_role, unsafe_to_restart};
+use super::{Facts, durability, view};
+use crate::model::units::{rounded_bytes, rounded_millis, shortened, sized, time};
+use crate::model::{
+    Answer, Component, GroupSeen, GroupWanted, NO_ID, PodSeen, Step, WaitKind, held,
+};
+use crate::plan::{member_role, unsafe_to_restart};
 use rmq_operator_api::{
     BrokerGroupStatus, ConditionReason as R, ConditionType as T, DrainPhase, DrainStatus,
     GroupSummary, MasterStatus, MemberStatus, RoutesStatus, SafetyStatus, Transition,

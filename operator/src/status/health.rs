@@ -4,11 +4,13 @@
 
 use super::conditions::{Conditions, Truth, find};
 use super::replication::{failing_over, switching_over};
-use super::{Facts, migration, texts::sized, view};
-use crate::observe::{
-    Answer, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, SetSeen, StuckReason, VolumePhase,
+use super::{Facts, migration, view};
+use crate::model::units::sized;
+use crate::model::{
+    Answer, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, SetSeen, StuckReason,
+    VolumePhase, WaitKind, held,
 };
-use crate::plan::{WaitKind, held, roll};
+use crate::plan::roll;
 use itertools::Itertools as _;
 use rmq_admin::Problem;
 use rmq_operator_api::keys::ANNOTATION_DRAINED;
@@ -272,7 +274,7 @@ pub(super) fn progressing(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     } else if facts
         .observed
         .volumes()
-        .any(crate::observe::VolumeSeen::is_growing)
+        .any(crate::model::VolumeSeen::is_growing)
     {
         (Truth::True, R::ExpandingStorage, text(WaitKind::Volume))
     } else {
@@ -473,7 +475,7 @@ fn refused<'a>(facts: &Facts<'a>) -> Option<(&'a str, &'a str)> {
 }
 
 pub(super) fn config(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
-    use crate::plan::Step;
+    use crate::model::Step;
     let mut set =
         |truth, reason, message: &str| conditions.set(T::ConfigApplied, truth, reason, message);
     let mut waits = facts.plan.waits.iter();

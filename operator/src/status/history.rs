@@ -3,8 +3,8 @@
 //! **Invariant:** an election is told once, by its epoch; the first master of a group follows nobody.
 //! Times are the controllers' own; how long clients waited is said only where it was measured.
 
-use super::time;
-use crate::observe::{ElectionSeen, GroupSeen, SyncStateSeen};
+use crate::model::units::time;
+use crate::model::{ElectionSeen, GroupSeen, SyncStateSeen};
 use rmq_operator_api::{BrokerGroupStatus, FailoverRecord};
 
 /// Most moves that are kept.

@@ -5,9 +5,9 @@
 
 use super::archive::{LISTED_MAX, at, by_group, is_within, whole};
 use super::conditions::{Conditions, Truth};
-use super::texts::shortened;
-use super::{Facts, count, health, rounded, rounded_bytes, time};
-use crate::observe::{GroupMigrationSeen, GroupSeen};
+use super::{Facts, count, health};
+use crate::model::units::{rounded, rounded_bytes, shortened, time};
+use crate::model::{GroupMigrationSeen, GroupSeen};
 use rmq_admin::{OldConsumers, Report};
 use rmq_operator_api::{
     ClusterMigrationStatus, ConditionReason as R, ConditionType as T, GroupMigrationPhase as Phase,

@@ -16,14 +16,11 @@ mod nodes;
 mod replication;
 mod restore;
 mod security;
-mod texts;
 pub(crate) mod view;
 mod zones;
 
-use crate::observe::Observed;
-use crate::plan::{Desired, Plan};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff;
+use crate::model::{Desired, Observed};
+use crate::plan::Plan;
 use rmq_operator_api::{Problem, RocketMQClusterStatus};
 use rmq_types::Timestamp;
 
@@ -35,8 +32,6 @@ pub use events::{About, Note, of_change, of_group_change, of_step};
 pub use group::group;
 pub(crate) use group::is_being_made;
 pub use migration::migration_problem;
-pub(crate) use texts::sized;
-pub use texts::{rounded, rounded_bytes};
 
 /// Everything a status is made from.
 #[derive(Clone, Copy, Debug)]
@@ -59,19 +54,6 @@ pub struct Facts<'a> {
     pub proxy_host: Option<&'a str>,
     /// The time.
     pub now: Timestamp,
-}
-
-/// A time as Kubernetes writes it, in whole seconds.
-#[must_use]
-pub fn time(at: Timestamp) -> Time {
-    let seconds = at.millis().div_euclid(1000);
-    Time(jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::UNIX_EPOCH))
-}
-
-/// The time that Kubernetes wrote.
-#[must_use]
-pub fn timestamp(time: &Time) -> Timestamp {
-    Timestamp::from_millis(time.0.as_millisecond())
 }
 
 #[cfg(test)]

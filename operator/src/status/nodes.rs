@@ -3,8 +3,8 @@
 //! **Invariant:** the message names each lost node, its pods and the next step, and changes only when they do.
 
 use super::conditions::{Conditions, Truth};
-use super::texts::shortened;
 use super::{Facts, health};
+use crate::model::units::shortened;
 use rmq_operator_api::{ConditionReason as R, ConditionType as T};
 use std::collections::BTreeMap;
 

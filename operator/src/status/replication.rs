@@ -5,9 +5,8 @@
 use super::Facts;
 use super::conditions::{Conditions, Truth};
 use super::health::wanted;
-use super::texts::{rounded_bytes, sized};
-use crate::observe::{Answer, GroupSeen, PodSeen};
-use crate::plan::Step;
+use crate::model::units::{rounded_bytes, sized};
+use crate::model::{Answer, GroupSeen, PodSeen, Step};
 use rmq_admin::ReplicaLag;
 use rmq_operator_api::{
     ConditionReason as R, ConditionType as T, ReadCandidate, ReadMode, ReadRouting,

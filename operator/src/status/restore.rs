@@ -3,11 +3,11 @@
 //! **Invariant:** a group that is complete stays so, and so does the whole restore. A group that has another
 //! incarnation than the first never becomes complete, so it is never opened.
 
+use super::Facts;
 use super::archive::{LISTED_MAX, at, by_group, gaps, is_within, reason_of, whole};
 use super::conditions::{Conditions, Truth};
-use super::texts::shortened;
-use super::{Facts, rounded, time};
-use crate::observe::GroupSeen;
+use crate::model::GroupSeen;
+use crate::model::units::{rounded, shortened, time};
 use rmq_admin::RestoreTrouble;
 use rmq_admin::text::duration;
 use rmq_operator_api::{

@@ -4,7 +4,7 @@
 
 use super::Facts;
 use super::conditions::{Conditions, Truth};
-use crate::observe::Obstacle;
+use crate::model::Obstacle;
 use rmq_operator_api::{AccessControl, ConditionReason as R, ConditionType, LinkStage};
 
 pub(super) fn condition(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {

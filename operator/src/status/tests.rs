@@ -9,7 +9,8 @@ mod migrations;
 mod zones;
 
 use super::*;
-use crate::observe::{Answer, Stuck, StuckReason};
+use crate::model::units::time;
+use crate::model::{Answer, Stuck, StuckReason};
 use crate::plan::plan;
 use crate::plan::tests::world::{World, desired};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -3,8 +3,7 @@
 
 use super::conditions::{Conditions, Truth};
 use super::{Facts, durability, health, replication};
-use crate::logs;
-use crate::observe::{Answer, GroupSeen, PodSeen};
+use crate::model::{Answer, GroupSeen, PodSeen, logs};
 use rmq_admin::{Availability, ClusterView, GroupView, MemberView, Presence, Problem, ServerView};
 use rmq_operator_api::{ConditionReason as R, ConditionType as T};
 

@@ -4,7 +4,7 @@
 
 use super::Facts;
 use super::conditions::{Conditions, Truth, find};
-use crate::observe::{GroupSeen, PodSeen};
+use crate::model::{GroupSeen, PodSeen};
 use rmq_operator_api::{
     ConditionReason as R, ConditionType as T, ReadCandidate, ReadMode, ZoneReads,
 };

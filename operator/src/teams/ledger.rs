@@ -4,7 +4,7 @@
 //! an object frees nothing that stays on the brokers. Only growth is refused, so no object evicts another.
 
 use super::Declared;
-use crate::run::user_quota;
+use crate::resources::quota::user_quota;
 use rmq_operator_api::TeamGrant;
 use rmq_protocol::body::Quota;
 use std::collections::BTreeMap;

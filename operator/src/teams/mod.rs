@@ -4,13 +4,14 @@
 //! **Invariant:** an admitted object names only what lies under its team's prefix, and gives no right with which
 //! a client could get around the ceilings that the [`Ledger`] keeps.
 
+pub(crate) mod inventory;
 pub(crate) mod ledger;
 #[cfg(test)]
 mod tests;
 
 pub use ledger::{Ledger, ceilings};
 
-use crate::run::{QuotaWish, user_quota};
+use crate::resources::quota::{QuotaWish, user_quota};
 use crate::security::accounts::acl;
 use ledger::Amounts;
 use rmq_auth::Acl;

@@ -5,7 +5,7 @@
 use super::oidc::OidcSecrets;
 use anyhow::{Context as _, ensure};
 use rmq_console::{Owner, Owners};
-use rmq_operator::owners::{ObjectNames, OwnersFile};
+use rmq_operator::build::owners::{ObjectNames, OwnersFile};
 use rmq_operator_api::API_VERSION;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};

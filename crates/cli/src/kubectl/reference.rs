@@ -52,7 +52,7 @@ const VARIABLES: &[(&str, &str, &str)] = &[
         "Default for the `remotingAccessAddr` key",
     ),
     (
-        rmq_operator::security::keys::EXTRA_CONFIG_VARIABLE,
+        rmq_operator::build::security_keys::EXTRA_CONFIG_VARIABLE,
         "servers",
         "Configuration keys that override the file, one `key=value` per line",
     ),

@@ -7,9 +7,9 @@
 use rmq_broker::config::Loaded;
 use rmq_broker::in_force;
 use rmq_namesrv::config::{ConfigError, Form, NamesrvOptions};
-use rmq_operator::config_files::origin;
-use rmq_operator::ha_keys;
-use rmq_operator::security::keys::concerns_security;
+use rmq_operator::build::security_keys::concerns_security;
+use rmq_operator::spec::config_files::origin;
+use rmq_operator::spec::ha_keys;
 use rmq_operator_api::{Field, Problem, RocketMQCluster};
 use std::collections::BTreeMap;
 use std::path::Path;

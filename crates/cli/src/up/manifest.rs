@@ -6,9 +6,9 @@ use super::keys;
 use crate::say::say;
 use anyhow::Context as _;
 use kube::ResourceExt as _;
-use rmq_operator::config_files;
 use rmq_operator::local::{Contents, check_user};
 use rmq_operator::run::{check_binding, lite_topic_expiry};
+use rmq_operator::spec::config_files;
 use rmq_operator::teams::{Declared, Ledger, grant_of, warning};
 use rmq_operator_api::{
     AccessControl, AclPolicy, ArchiveSpec, ConsumerGroup, MANIFEST_BYTES_MAX, Manifest,

@@ -285,7 +285,7 @@ fn add_descriptions(metrics: &mut Metrics) {
         "broker/src/quota/usage.rs",
         "crates/cli/src/observe/process.rs",
         "crates/net/src/tls/server.rs",
-        "operator/src/run/runtime/metrics.rs",
+        "operator/src/runtime/metrics.rs",
     ] {
         let source = production_code(&Path::new(ROOT).join(file));
         let literals: Vec<&str> = source.split('"').skip(1).step_by(2).collect();

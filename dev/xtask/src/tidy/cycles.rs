@@ -1,4 +1,4 @@
-//! Import cycles between the top-level modules of the broker.
+//! Import cycles between the top-level modules of the broker, and between those of the operator.
 //!
 //! **Invariant:** tests may use any module; only the code that ships counts.
 
@@ -6,16 +6,27 @@ use super::{Finding, source, tokens};
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
-const ROOT: &str = "broker/src";
+pub(super) const ROOTS: [&str; 2] = ["broker/src", "operator/src"];
 
-/// For each module, the modules that it uses and a file that does.
-#[derive(Debug, Default)]
-pub(super) struct Imports(BTreeMap<String, BTreeMap<String, PathBuf>>);
+/// The imports between the modules under one root.
+#[derive(Debug)]
+pub(super) struct Imports {
+    root: &'static str,
+    /// For each module, the modules that it uses and a file that does.
+    uses: BTreeMap<String, BTreeMap<String, PathBuf>>,
+}
 
 impl Imports {
+    pub(super) fn under(root: &'static str) -> Self {
+        Self {
+            root,
+            uses: BTreeMap::new(),
+        }
+    }
+
     pub(super) fn add(&mut self, path: &Path, text: &str) {
         let Some(inside) = path
-            .strip_prefix(ROOT)
+            .strip_prefix(self.root)
             .ok()
             .filter(|_| !source::is_test_file(path))
         else {
@@ -29,7 +40,7 @@ impl Imports {
         let shipped: Vec<&str> = text.lines().take(source::production_lines(text)).collect();
         let code =
             tokens::code(&shipped.join("\n")).replace(&"super::".repeat(parts.len()), "crate::");
-        let used = self.0.entry(module.to_string()).or_default();
+        let used = self.uses.entry(module.to_string()).or_default();
         for name in code
             .split("crate::")
             .skip(1)
@@ -44,26 +55,26 @@ impl Imports {
     /// Reports the shortest cycle. One wrong import usually closes many.
     pub(super) fn check(&self) -> Option<Finding> {
         let cycle = self
-            .0
+            .uses
             .keys()
             .filter_map(|module| self.cycle_from(module))
             .min_by_key(Vec::len)?;
         let files: Vec<_> = cycle
             .windows(2)
-            .map(|pair| format!("{} uses {}", self.0[pair[0]][pair[1]].display(), pair[1]))
+            .map(|pair| format!("{} uses {}", self.uses[pair[0]][pair[1]].display(), pair[1]))
             .collect();
         let problem = format!(
-            "import cycle: {}. Move what they share to a lower module, or call through `Subsystem`",
+            "import cycle: {}. Move what they share to a lower module, or call through a trait such as `Subsystem`",
             files.join(", ")
         );
-        Some(Finding::new(Path::new(ROOT), 0, problem))
+        Some(Finding::new(Path::new(self.root), 0, problem))
     }
 
     fn cycle_from<'a>(&'a self, start: &'a str) -> Option<Vec<&'a str>> {
         let (mut paths, mut seen) = (VecDeque::from([vec![start]]), Vec::new());
         while let Some(path) = paths.pop_front() {
             for next in self
-                .0
+                .uses
                 .get(*path.last()?)
                 .into_iter()
                 .flat_map(BTreeMap::keys)
@@ -108,9 +119,9 @@ mod tests {
 
     #[test]
     fn a_cycle_is_found_through_groups_and_relative_paths_but_not_through_tests() {
-        let mut imports = Imports::default();
+        let mut imports = Imports::under(ROOTS[0]);
         let mut add = |path: &str, text: &str| {
-            imports.add(&Path::new(ROOT).join(path), text);
+            imports.add(&Path::new(ROOTS[0]).join(path), text);
             imports.check()
         };
         assert_eq!(

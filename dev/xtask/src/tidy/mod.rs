@@ -52,7 +52,7 @@ impl fmt::Display for Finding {
 pub(crate) fn run() -> anyhow::Result<bool> {
     let packages = layers::packages()?;
     let mut findings = layers::check(&packages);
-    let mut imports = cycles::Imports::default();
+    let mut imports = cycles::ROOTS.map(cycles::Imports::under);
     let files = workspace::files()?;
     let mut texts = BTreeMap::new();
     for path in &files {
@@ -62,12 +62,14 @@ pub(crate) fn run() -> anyhow::Result<bool> {
         findings.extend(source::machine_paths(path, text));
         if path.extension().is_some_and(|extension| extension == "rs") {
             let layer = layers::layer_of_file(&packages, path);
-            imports.add(path, text);
+            for of_root in &mut imports {
+                of_root.add(path, text);
+            }
             findings.extend(source::check(path, text));
             findings.extend(functions::check(path, text, layer));
         }
     }
-    findings.extend(imports.check());
+    findings.extend(imports.iter().filter_map(cycles::Imports::check));
     findings.extend(links::check(&files, &texts));
     findings.extend(tables::check(&texts));
     findings.extend(parts::check(&texts));

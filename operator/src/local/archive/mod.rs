@@ -8,9 +8,9 @@ mod secrets;
 mod tests;
 
 use super::plan::{LocalPlan, ProcessPlan, line};
-use crate::archive_keys::{self, BucketFiles};
-use crate::run::{shorter_log, why_default_stays};
+use crate::reconcile::cluster::default_retention::{shorter_log, why_default_stays};
 use crate::security::random_key;
+use crate::spec::archive_keys::{self, BucketFiles};
 use rmq_operator_api::{
     ArchiveSpec, LongDurationText, Promotion, RestoreFromSpec, RocketMQCluster,
     keys::ANNOTATION_GIVE_UP_ARCHIVE,

@@ -3,9 +3,9 @@
 //! **Invariant:** only their owner can read them, none is left from an earlier run, and no error repeats a value.
 
 use super::{ArchiveError, unusable};
-use crate::archive_keys::BucketFiles;
 use crate::local::security;
-use crate::migrate_keys::CREDENTIAL_FILES;
+use crate::spec::archive_keys::BucketFiles;
+use crate::spec::migrate_keys::CREDENTIAL_FILES;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use rmq_operator_api::BucketRef;
 use serde_json::Value;

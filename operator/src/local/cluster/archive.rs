@@ -3,11 +3,11 @@
 //! **Invariant:** every group of the plan is in each view, whether or not it responds.
 
 use super::{LocalCluster, STOP_PATIENCE, StartError};
-use crate::archive_keys::BucketFiles;
 use crate::local::archive::{Contents, LocalArchive, Stage};
 use crate::local::crew::{Crew, Member};
 use crate::local::found;
 use crate::local::plan::Role;
+use crate::spec::archive_keys::BucketFiles;
 use futures::future::join_all;
 use rmq_admin::{
     ArchiveView, GroupRestore, RESTORE_PATH, Report, RestoreView, Target, restore_report,

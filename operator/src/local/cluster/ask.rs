@@ -126,7 +126,7 @@ impl LocalCluster {
                 .as_ref()
                 .is_some_and(|one| !one.ends_by_itself);
             let own = group.members.iter().find(|member| member.pod == plan.name);
-            let fault = own.and_then(|member| crate::logs::fault(member.log.as_ref()?));
+            let fault = own.and_then(|member| crate::model::logs::fault(member.log.as_ref()?));
             (waits && group.members.len() >= planned) || fault.is_some()
         };
         let mut unready = self.unready_brokers().peekable();

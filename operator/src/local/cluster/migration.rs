@@ -5,7 +5,7 @@
 use super::{LocalCluster, StartError};
 use crate::local::archive::{Contents, provide_old_credentials};
 use crate::local::plan::line;
-use crate::migrate_keys::CREDENTIALS_DIR;
+use crate::spec::migrate_keys::CREDENTIALS_DIR;
 use futures::future::join_all;
 use rmq_admin::GroupMigration;
 use rmq_operator_api::RocketMQCluster;

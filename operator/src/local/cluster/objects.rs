@@ -4,10 +4,13 @@
 //! `managed: AdoptOnly` nothing that exists is changed.
 
 use super::{LocalCluster, holdings};
-use crate::run::{
-    Applied, ExpiryWish, Host, Order, QuotaTables, QuotaWish, RetentionWish, copied, dead_letters,
-    wanted_group, wanted_topic,
-};
+use crate::reconcile::consumer_group::{dead_letters, wanted as wanted_group};
+use crate::reconcile::topic::order::{Host, Order};
+use crate::reconcile::topic::wanted as wanted_topic;
+use crate::resources::copied;
+use crate::resources::lite::ExpiryWish;
+use crate::resources::quota::{QuotaTables, QuotaWish};
+use crate::resources::retention::{Applied, RetentionWish};
 use rmq_admin::{AdminClient, TargetError};
 use rmq_operator_api::{ConsumerGroup, ManagedMode, Topic, User, UserQuota};
 use rmq_types::TopicName;

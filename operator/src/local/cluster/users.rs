@@ -3,9 +3,10 @@
 //! **Invariant:** brokers get what the operator would give them. No user is deleted.
 
 use super::LocalCluster;
+use crate::live::secret::now;
 use crate::local::archive::{Contents, values};
 use crate::local::{SecurityPlan, security};
-use crate::run::{disable_at, security::now};
+use crate::resources::user::disable_at;
 use crate::security::accounts::{acl, user_info};
 use crate::teams::Declared as _;
 use rmq_admin::AskError;

@@ -5,7 +5,7 @@
 //! compares the lists with the kind's definition, so that a new field needs a decision.
 
 use super::{Note, Placement};
-use crate::ha_keys;
+use crate::spec::ha_keys;
 use rmq_operator_api::{ProxySpec, RocketMQCluster, RocketMQClusterSpec};
 use serde_json::Value;
 

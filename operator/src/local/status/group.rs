@@ -3,8 +3,8 @@
 //! **Invariant:** a function of what NameServers, controllers and brokers said. What the controllers
 //! decided wins over what a broker says of itself.
 
-use crate::logs::{self, Remedies};
-use crate::status::sized;
+use crate::model::logs::{self, Remedies};
+use crate::model::units::sized;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use rmq_admin::{GroupSight, MemberSight};

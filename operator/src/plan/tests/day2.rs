@@ -1,7 +1,7 @@
 //! One test for each thing that is done to a running cluster.
 
 use super::*;
-use crate::observe::{Answer, ObjectsState, VolumePhase};
+use crate::model::{Answer, ObjectsState, VolumePhase};
 use rmq_operator_api::DrainPhase;
 
 fn waits(plan: &Plan, kind: WaitKind) -> Vec<&str> {
@@ -22,7 +22,7 @@ fn a_new_cluster_is_made_and_every_group_is_opened_once() {
             .observed
             .groups
             .values()
-            .all(crate::observe::GroupSeen::is_writable)
+            .all(crate::model::GroupSeen::is_writable)
     );
     assert!(restarts(&steps).is_empty());
 }
@@ -554,7 +554,7 @@ fn a_hibernated_cluster_has_no_pods_and_wakes_with_its_disks() {
             .observed
             .groups
             .values()
-            .all(crate::observe::GroupSeen::is_writable)
+            .all(crate::model::GroupSeen::is_writable)
     );
 }
 
@@ -577,7 +577,7 @@ fn deletion_keeps_disks_unless_the_policy_says_otherwise() {
         desired.deleting = true;
         desired.delete_volumes_with_cluster = delete;
         world.observed.cluster.volumes = [0, 1, 2]
-            .map(|ordinal| crate::observe::VolumeSeen {
+            .map(|ordinal| crate::model::VolumeSeen {
                 name: format!("data-a-controller-{ordinal}"),
                 uid: format!("c{ordinal}"),
                 ..Default::default()

@@ -1,7 +1,7 @@
 //! Groups that wait for a master, and members whose logs have diverged or are foreign.
 
 use super::*;
-use crate::observe::{GroupSeen, MemberKnown, SyncStateSeen};
+use crate::model::{GroupSeen, MemberKnown, SyncStateSeen};
 use rmq_protocol::body::{LogTrust, MemberLog, WaitCause, Waiting};
 
 const THREE: &str = "brokers: {groups: 1, replicasPerGroup: 2}";

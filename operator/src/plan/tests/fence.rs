@@ -1,7 +1,7 @@
 //! Members that somebody takes out of service and puts back.
 
 use super::*;
-use crate::observe::GroupSeen;
+use crate::model::GroupSeen;
 
 const PAIR: &str = "nameServer: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 1}, \
                     updateStrategy: {canary: {soak: 10s}}";

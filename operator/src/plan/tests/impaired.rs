@@ -1,7 +1,7 @@
 //! Members that are stalled or slow, and pods that cannot end.
 
 use super::*;
-use crate::observe::{Answer, ElectionSeen, GroupSeen};
+use crate::model::{Answer, ElectionSeen, GroupSeen};
 use rmq_types::health::{
     Impairment, ImpairmentKind,
     ImpairmentKind::{HungVolume, SlowVolume},

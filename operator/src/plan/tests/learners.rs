@@ -1,7 +1,7 @@
 //! Groups whose last members only follow, and members that become such or go while one of them is master.
 
 use super::*;
-use crate::observe::{Answer, Risk};
+use crate::model::{Answer, Risk};
 
 fn spec(replicas: i32, more: &str) -> String {
     format!("brokers: {{groups: 1, replicasPerGroup: {replicas}, learnersPerGroup: 1, {more}}}")

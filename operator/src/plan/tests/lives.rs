@@ -3,7 +3,7 @@
 //! What holds is checked here in its own words, without the guard: after each step, and at the end.
 
 use super::*;
-use crate::observe::Observed;
+use crate::model::Observed;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
@@ -141,7 +141,7 @@ impl Life {
 
 /// Whether another open group comes before `index` as the source of topics.
 fn lower(
-    groups: &std::collections::BTreeMap<i32, crate::observe::GroupSeen>,
+    groups: &std::collections::BTreeMap<i32, crate::model::GroupSeen>,
     index: i32,
     desired: &Desired,
 ) -> bool {
@@ -211,7 +211,7 @@ proptest! {
                 }
                 Turn::Backlog(group, left) => {
                     // A closed or stopped group gets no more messages.
-                    let open = life.world.observed.groups.get(&group).is_some_and(crate::observe::GroupSeen::is_writable);
+                    let open = life.world.observed.groups.get(&group).is_some_and(crate::model::GroupSeen::is_writable);
                     if open || left == 0 {
                         life.world.backlog.insert(group, left);
                     }
@@ -258,7 +258,7 @@ proptest! {
         prop_assert_eq!(life.world.writes, writes);
         if !life.hibernated {
             prop_assert_eq!(life.world.observed.groups.len() as i32, life.groups);
-            let all_write = life.world.observed.groups.values().all(crate::observe::GroupSeen::is_writable);
+            let all_write = life.world.observed.groups.values().all(crate::model::GroupSeen::is_writable);
             prop_assert!(all_write);
             prop_assert_eq!(life.world.observed.name_servers.pods.len() as i32, life.name_servers);
         }

@@ -1,7 +1,7 @@
 //! Masters return to their preferred zone.
 
 use super::*;
-use crate::observe::{Answer, BrokerSeen};
+use crate::model::{Answer, BrokerSeen};
 use rmq_types::health::ImpairmentKind::Starved;
 
 const SPEC: &str = "nameServer: {replicas: 1}, updateStrategy: {canary: {soak: 10m}}, \

@@ -1,8 +1,9 @@
 //! Groups that take over from Java masters.
 
 use super::*;
-use crate::observe::model::{KEY_PERMISSION, PERMISSION_NEW};
-use crate::observe::{Answer, GroupMigrationSeen};
+use crate::build::config::PERMISSION_NEW;
+use crate::model::observed::KEY_PERMISSION;
+use crate::model::{Answer, GroupMigrationSeen};
 use rmq_admin::Report;
 use rmq_protocol::body::{MigrationPhase, MigrationStatus};
 use std::collections::BTreeMap;

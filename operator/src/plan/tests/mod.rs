@@ -20,7 +20,7 @@ pub(crate) mod world;
 mod world_volumes;
 
 use super::*;
-use crate::observe::PodSeen;
+use crate::model::{PodSeen, RestartReason, SwitchReason};
 use world::{World, desired};
 
 /// Passes until nothing is left to do; panics when that does not come.
@@ -87,12 +87,12 @@ fn restarts(steps: &[Step]) -> Vec<&str> {
 }
 
 /// The backlog of a group with so many unread messages.
-pub(crate) fn unread(count: i64) -> crate::observe::Backlog {
+pub(crate) fn unread(count: i64) -> crate::model::Backlog {
     use rmq_protocol::body::{Holding, HoldingKind, Holdings};
     let item = Holding::counted(HoldingKind::Unread, "orders", None, count.unsigned_abs());
     let holdings = Holdings {
         items: vec![item],
         newest_at: None,
     };
-    crate::observe::Backlog::of(&holdings, &[])
+    crate::model::Backlog::of(&holdings, &[])
 }

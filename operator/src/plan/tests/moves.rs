@@ -3,7 +3,7 @@
 mod crossings;
 
 use super::*;
-use crate::observe::{Answer, BrokerSeen, GroupSeen, VolumePhase};
+use crate::model::{Answer, BrokerSeen, GroupSeen, VolumePhase};
 
 const OLD: &str = "size: 20Gi";
 const FAST: &str = "class: fast, size: 20Gi";

@@ -1,7 +1,7 @@
 //! Controllers and NameServers with other volumes, and on lost nodes.
 
 use super::*;
-use crate::observe::{Answer, LostNode, VolumePhase, VolumeSeen};
+use crate::model::{Answer, LostNode, VolumePhase, VolumeSeen};
 
 fn spec(replicas: i32, storage: &str) -> String {
     let servers = format!("{{replicas: {replicas}, storage: {{{storage}}}}}");

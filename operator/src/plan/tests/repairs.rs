@@ -1,7 +1,7 @@
 //! Groups that need a hand: disks that were deleted, pods that wait for each other, words left behind.
 
 use super::*;
-use crate::observe::{Stuck, StuckReason};
+use crate::model::{Stuck, StuckReason};
 use rmq_operator_api::DrainPhase;
 
 const THREE: &str = "nameServer: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 2}";
@@ -201,7 +201,7 @@ fn a_master_whose_balancer_has_another_address_is_not_asked_at_the_old_one_to_ha
     let (mut world, desired) = running(THREE);
     pass(&mut world, &desired, 60);
     let seen = world.observed.groups.get_mut(&0).unwrap();
-    let Some(crate::observe::Answer::Known(master)) = seen.brokers.get_mut(&0) else {
+    let Some(crate::model::Answer::Known(master)) = seen.brokers.get_mut(&0) else {
         panic!("the master answers");
     };
     master.address = "192.0.2.1:10911".to_owned();

@@ -1,8 +1,7 @@
 //! Groups with replicas: grown, rolled, shrunk, switched over, repaired; and random lives of them.
 
 use super::*;
-use crate::observe::{Answer, GroupSeen, VolumePhase, VolumeSeen};
-use crate::plan::SwitchReason;
+use crate::model::{Answer, GroupSeen, SwitchReason, VolumePhase, VolumeSeen};
 use proptest::prelude::*;
 
 const THREE: &str = "nameServer: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 2}, \
@@ -552,7 +551,7 @@ impl Life {
             let open = |answer: &Answer<_>| {
                 answer
                     .known()
-                    .is_some_and(crate::observe::BrokerSeen::takes_sends)
+                    .is_some_and(crate::model::BrokerSeen::takes_sends)
             };
             assert!(group.brokers.values().all(open));
         }

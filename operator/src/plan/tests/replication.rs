@@ -3,7 +3,7 @@
 //! **Invariant:** an election chooses among members that are alive and in sync, or the first member
 //! that there ever was.
 
-use crate::observe::{ElectionSeen, GroupSeen, MemberKnown, NO_ID, PodSeen, SyncStateSeen};
+use crate::model::{ElectionSeen, GroupSeen, MemberKnown, NO_ID, PodSeen, SyncStateSeen};
 use rmq_types::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 

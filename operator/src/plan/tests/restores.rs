@@ -1,8 +1,9 @@
 //! Groups that get their data from an archive.
 
 use super::*;
-use crate::observe::Answer;
-use crate::observe::model::{KEY_PERMISSION, PERMISSION_NEW};
+use crate::build::config::PERMISSION_NEW;
+use crate::model::Answer;
+use crate::model::observed::KEY_PERMISSION;
 use rmq_operator_api::{ClusterRestoreStatus, GroupRestoreStatus, Promotion};
 use std::collections::BTreeMap;
 
@@ -77,7 +78,7 @@ fn a_restored_group_opens_only_once_that_is_recorded_and_keeps_its_own_topics() 
     assert_eq!(steps(&desired), []);
     assert!(guard::check(&world.observed, &desired, &open, &[]).is_err());
     for group in &mut desired.restore.as_mut().unwrap().groups {
-        group.completed_at = Some(crate::status::time(world.now));
+        group.completed_at = Some(crate::model::units::time(world.now));
     }
     assert_eq!(steps(&desired), [open]);
     // A group that was added later gets the topics of the others.

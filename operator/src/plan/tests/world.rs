@@ -4,13 +4,14 @@
 //! says afterwards what can be observed.
 
 use super::replication::{Replication, address};
-use crate::config_keys::KeyChange;
-use crate::observe::model::{KEY_NAME_SERVERS, KEY_PERMISSION, PERMISSION_NEW};
-use crate::observe::{
-    Answer, Backlog, BrokerSeen, GroupSeen, NameServerView, ObjectsState, Observed, PodSeen,
-    SetSeen, Storage, Stuck, StuckReason, VolumePhase, VolumeSeen,
+use crate::build::config::PERMISSION_NEW;
+use crate::model::observed::{KEY_NAME_SERVERS, KEY_PERMISSION};
+use crate::model::{
+    Answer, Backlog, BrokerSeen, Component, Desired, GroupSeen, NameServerView, ObjectsState,
+    Observed, PodSeen, SetSeen, Step, Storage, Stuck, StuckReason, VolumePhase, VolumeSeen,
+    candidates_now, members_now,
 };
-use crate::plan::{Component, Desired, Step, candidates_now, members_now};
+use crate::spec::config_keys::KeyChange;
 use rmq_operator_api::{DrainPhase, parse_manifest};
 use rmq_types::Timestamp;
 use std::cell::RefCell;

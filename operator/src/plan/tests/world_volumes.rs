@@ -61,7 +61,7 @@ impl World {
             Step::SetTemporary { group, phase } => {
                 let seen = seen.groups.get_mut(group).unwrap();
                 let ordinal = seen.extra().unwrap_or(seen.pods.len() as i32);
-                seen.temporary = phase.map(|phase| crate::observe::Temporary { ordinal, phase });
+                seen.temporary = phase.map(|phase| crate::model::Temporary { ordinal, phase });
             }
             _ => seen.name_servers.replaced = None,
         }

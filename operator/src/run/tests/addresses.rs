@@ -1,10 +1,10 @@
 //! What running brokers have told their clients, while Services are deleted and listeners change.
 
 use super::*;
-use crate::plan::Component;
-use crate::run::cluster::addresses::broker_address;
-use crate::run::cluster::objects::Parts;
-use crate::run::runtime::backoff::CONFLICT;
+use crate::live::addresses::broker_address;
+use crate::live::objects::Parts;
+use crate::model::Component;
+use crate::runtime::backoff::CONFLICT;
 
 /// Applies the first group until it is whole, and makes its pods.
 async fn apply(world: &mut World) {

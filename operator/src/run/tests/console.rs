@@ -1,7 +1,7 @@
 //! The console beside a cluster.
 
 use super::*;
-use crate::owners::OwnersFile;
+use crate::build::owners::OwnersFile;
 
 async fn with_console(spec: &Value) -> World {
     let mut world = World::new();

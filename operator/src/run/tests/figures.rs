@@ -1,12 +1,12 @@
 //! Figures that are others at every look. Time is made to pass.
 
 use super::*;
-use crate::observe::{Answer, BrokerSeen, Observed, PodSeen};
+use crate::live::objects::Parts;
+use crate::model::{Answer, BrokerSeen, Observed, PodSeen};
+use crate::observe::backlog::steady;
 use crate::plan::Plan;
-use crate::run::cluster::objects::Parts;
-use crate::run::cluster::{Pass, desired, told};
-use crate::run::observe::backlog::steady;
-use crate::run::runtime::figures::APART;
+use crate::reconcile::cluster::{Pass, desired, report};
+use crate::runtime::figures::APART;
 use tokio::time::advance;
 
 #[tokio::test(start_paused = true)]
@@ -108,7 +108,7 @@ async fn the_lag_of_a_replica_is_written_at_a_pace_and_any_other_change_at_once(
             default_user_quota: None,
             now: rmq_types::Timestamp::default(),
         };
-        let write = Box::pin(async { told::write(parts, &pass).await.unwrap() });
+        let write = Box::pin(async { report::write(parts, &pass).await.unwrap() });
         serve_on(&mut world, &mut server, usize::MAX, write).await;
         world.objects[&at]["status"]["summary"]["lag"].clone()
     };

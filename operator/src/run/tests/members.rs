@@ -1,7 +1,7 @@
 //! Groups whose disks are older than what Kubernetes knows of them.
 
 use super::*;
-use crate::run::cluster::objects::Parts;
+use crate::live::objects::Parts;
 
 /// Members that the set of the first group would have.
 fn members(client: &Client, world: &World) -> i32 {

@@ -1,9 +1,9 @@
 //! What autoscalers, network plugins and volume provisioners make of a cluster's pods.
 
 use super::*;
-use crate::observe::LostNode;
-use crate::run::cluster::objects::Parts;
-use crate::run::observe;
+use crate::live::objects::Parts;
+use crate::model::LostNode;
+use crate::observe;
 
 const SAFE_VOLUMES: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
 const HOSTNAME: &str = "kubernetes.io/hostname";

@@ -4,7 +4,7 @@ use super::api_server::ApiServer;
 use super::*;
 use crate::build::Build;
 use crate::build::labels::Component;
-use crate::run::runtime::scope::Watches;
+use crate::runtime::scope::Watches;
 use kube::ResourceExt as _;
 use tokio::task::JoinSet;
 

@@ -2,10 +2,11 @@
 
 use super::*;
 use crate::build::{Build, GroupFacts};
-use crate::observe::{Obstacle, SecuritySeen};
-use crate::plan::Component;
-use crate::run::cluster::{desired, objects::Parts};
-use crate::run::security::{now, reconcile};
+use crate::live::objects::Parts;
+use crate::live::secret::now;
+use crate::model::{Component, Obstacle, SecuritySeen};
+use crate::reconcile::cluster::desired;
+use crate::reconcile::cluster::security::reconcile;
 use crate::security::certificates::{Files, renew};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

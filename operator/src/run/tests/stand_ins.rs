@@ -3,8 +3,8 @@
 use super::brokers::{Reply, listen};
 use super::*;
 use crate::build::service::POD_NAME_LABEL;
-use crate::run::cluster::objects::Parts;
-use crate::run::cluster::stand_in::{Losses, check, release_all};
+use crate::live::objects::Parts;
+use crate::reconcile::cluster::stand_in::{Losses, check, release_all};
 use rmq_operator_api::keys::LABEL_ROLE;
 use rmq_protocol::remoting::{Command, request_code as code};
 use std::sync::Mutex;

@@ -3,8 +3,10 @@
 use super::api_server::ApiServer;
 use super::team_cluster::{self, CLUSTER, Master, at, declare};
 use super::*;
-use crate::run::cluster::objects::Parts;
-use crate::run::resources::{lifecycle::BrokerResource, owners, teams::align};
+use crate::live::objects::Parts;
+use crate::live::owners;
+use crate::live::teams::align;
+use crate::reconcile::lifecycle::BrokerResource;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use parking_lot::Mutex;
 use rmq_operator_api::{AclPolicy, ConsumerGroup, Topic, User};
@@ -447,7 +449,7 @@ async fn a_teams_topic_holds_up_a_scale_in_only_until_the_owner_declares_it() {
         declare(&rig.server, object, json!({"groups": [group]}));
         let context = rig.operator();
         let cluster = context.stores.cluster("mq", "shop").unwrap();
-        let found = crate::run::resources::topic::homeless(&context, &cluster, 1);
+        let found = crate::live::topics::homeless(&context, &cluster, 1);
         assert_eq!(found.as_deref(), blocker);
     }
 }

@@ -1,9 +1,9 @@
 //! In which order objects are looked at when more wait than may be looked at together.
 
 use super::*;
-use crate::run::runtime::context::ReconcileError;
-use crate::run::runtime::control::{self, Again, Reconcile};
-use crate::run::runtime::queue::queue;
+use crate::runtime::context::ReconcileError;
+use crate::runtime::control::{self, Again, Reconcile};
+use crate::runtime::queue::queue;
 use k8s_openapi::api::core::v1::{Endpoints, LimitRange};
 use kube::ResourceExt as _;
 use kube::runtime::{reflector, watcher::Event};

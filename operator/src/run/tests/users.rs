@@ -3,7 +3,7 @@
 use super::brokers::listen;
 use super::security::{put_secret, secret};
 use super::*;
-use crate::run::resources::lifecycle::BrokerResource;
+use crate::reconcile::lifecycle::BrokerResource;
 use crate::security::certificates::Files;
 use parking_lot::Mutex;
 use rmq_operator_api::{AclPolicy, User};

@@ -3,7 +3,8 @@
 use super::lacks::told;
 use super::*;
 use crate::local::{self, Placement, PortChoice};
-use crate::observe::{BrokerSeen, GroupSeen};
+use crate::model::{BrokerSeen, GroupSeen};
+use k8s_openapi::jiff;
 use rmq_admin::{
     AskError, BrokerRuntime, ClusterView, ControllerBelief, ControllerSight, GroupSight, Health,
     MemberSight, NameServerSight, Survey,

@@ -2,8 +2,7 @@
 
 use super::lacks::told;
 use super::*;
-use crate::observe::{GroupSeen, LostNode};
-use crate::plan::{Component, Step};
+use crate::model::{Component, GroupSeen, LostNode, Step};
 
 const THREE: &str = "brokers: {groups: 1, replicasPerGroup: 2}";
 const REPLACING: &str = "brokers: {groups: 1, replicasPerGroup: 2, replaceOnLostNodeAfter: 10m}";

@@ -1,7 +1,7 @@
 //! Log ends, trust and damage, groups that wait, and controllers that are away or rebuilt.
 
 use super::*;
-use crate::observe::BrokerSeen;
+use crate::model::BrokerSeen;
 use crate::plan::tests::durability::stay_out;
 use crate::plan::tests::impaired::{elect, first_group, impair, silence};
 use rmq_operator_api::Trust;
@@ -18,7 +18,7 @@ fn broker(world: &mut World, ordinal: i32) -> &mut BrokerSeen {
     }
 }
 
-fn sync(world: &mut World) -> &mut crate::observe::SyncStateSeen {
+fn sync(world: &mut World) -> &mut crate::model::SyncStateSeen {
     world
         .observed
         .groups

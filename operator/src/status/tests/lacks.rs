@@ -1,8 +1,7 @@
 //! Pods that are missing, disks without room, and masters that move.
 
 use super::*;
-use crate::observe::{Answer, PodSeen};
-use crate::plan::{Step, SwitchReason};
+use crate::model::{Answer, PodSeen, Step, SwitchReason};
 
 /// What is told of the world as it is, with nothing carried out.
 pub(super) fn told(

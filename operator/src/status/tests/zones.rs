@@ -1,7 +1,7 @@
 //! The condition `ZoneRedundant` for several placements.
 
 use super::*;
-use crate::observe::PodSeen;
+use crate::model::PodSeen;
 
 /// Each letter is the zone of one pod.
 fn place(pods: &mut [PodSeen], zones: &str) {

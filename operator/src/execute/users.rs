@@ -1,0 +1,37 @@
+//! What the steps of a cluster do to its users.
+
+use crate::live::accounts::passwords_of;
+use crate::live::acls::{acl_of, ensure_access_control};
+use crate::live::declared::in_force;
+use crate::live::objects::Parts;
+use crate::live::secret::now;
+use crate::security::accounts::user_info;
+use kube::ResourceExt as _;
+use rmq_admin::AskError;
+use rmq_operator_api::User;
+
+/// Gives a new group the declared users before clients are routed to it. Objects that cannot be applied anywhere
+/// report that themselves and do not hold the group up.
+pub(crate) async fn seed(parts: Parts<'_>, master: &str) -> Result<(), String> {
+    if ensure_access_control(parts).is_err() {
+        return Ok(());
+    }
+    let admin = parts.admin();
+    for user in in_force::<User>(parts, |_| true) {
+        let passwords = passwords_of(&user, parts)
+            .await
+            .map_err(|error| error.to_string())?;
+        if let (Some(passwords), Ok(acl)) = (passwords, acl_of(user.username(), parts)) {
+            let failed = |error: AskError| format!("User {}: {error}", user.name_any());
+            admin
+                .put_user_at(master, &user_info(&user, &passwords, now()))
+                .await
+                .map_err(failed)?;
+            admin
+                .replace_acl_at(master, user.username(), &acl)
+                .await
+                .map_err(failed)?;
+        }
+    }
+    Ok(())
+}

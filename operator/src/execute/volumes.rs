@@ -1,0 +1,156 @@
+//! The steps that replace volumes and claim templates.
+//!
+//! **Invariant:** whatever must outlive a deletion is written before it, so each step can be cut off and repeated.
+
+use super::{Hands, StepError};
+use crate::build::{HTTP_PORT_NAME, Kind};
+use crate::live::addresses::named;
+use crate::model::{Component, TemporaryPhase, VolumeSeen, moves};
+use crate::observe::page;
+use k8s_openapi::api::core::v1::PersistentVolume;
+use kube::api::{Api, Patch, PatchParams, PropagationPolicy};
+use rmq_operator_api::keys::{ANNOTATION_MADE_FOR, ANNOTATION_REPLACED_POD, ANNOTATION_TEMPORARY};
+use serde_json::json;
+
+/// The name and the UID of an object.
+type Named = (String, String);
+type Done = Result<(), StepError>;
+
+impl Hands<'_> {
+    async fn annotate(&self, kind: Kind, name: &str, key: &str, value: Option<String>) -> Done {
+        let (context, namespace) = (self.parts.context, self.parts.namespace());
+        let patch = json!({"metadata": {"annotations": {key: value}}});
+        context.writer.merge(namespace, kind, name, &patch).await?;
+        context.metrics.wrote(&kind.to_string());
+        Ok(())
+    }
+
+    pub(super) async fn set_temporary(&self, group: i32, to: Option<TemporaryPhase>) -> Done {
+        let name = self.parts.build().names().group(group);
+        let text = to.map(|it| json!(it).to_string());
+        self.annotate(Kind::BrokerGroup, &name, ANNOTATION_TEMPORARY, text)
+            .await
+    }
+
+    pub(super) async fn recreate_set(&self, component: Component, uid: &str) -> Done {
+        let name = self.parts.set_name(component);
+        let (prefix, kind) = (format!("data-{name}-"), Kind::PersistentVolumeClaim);
+        let (set, all) = (component.set(self.observed), self.observed.volumes());
+        let volumes: Vec<_> = all.filter(|it| it.name.starts_with(&prefix)).collect();
+        for volume in volumes {
+            let origin = set.map(|set| json!(volume.origin(set)).to_string());
+            self.annotate(kind, &volume.name, ANNOTATION_MADE_FOR, origin)
+                .await?;
+        }
+        self.delete_with(Kind::StatefulSet, &name, uid, PropagationPolicy::Orphan)
+            .await
+    }
+
+    pub(super) async fn replace_volume(
+        &self,
+        (group, ordinal): (i32, i32),
+        claim: Option<&Named>,
+        pod: Option<&Named>,
+    ) -> Done {
+        let seen = self.observed.groups.get(&group);
+        if let Some((seen, wanted)) = seen.zip(self.desired.groups.get(&group))
+            && seen
+                .pod(ordinal)
+                .is_some_and(|it| !it.replace_asked && moves::is_due(seen, wanted, it))
+        {
+            self.retain(seen.volumes.get(&ordinal)).await?;
+        }
+        self.discard(claim, pod, seen.is_some_and(|it| it.is_abandoned(ordinal)))
+            .await
+    }
+
+    pub(super) async fn delete_volume(&self, group: i32, claim: &str, uid: &str) -> Done {
+        let seen = self.observed.groups.get(&group);
+        if !self.desired.is_let_go() && seen.is_some_and(|it| !it.is_scratch(uid)) {
+            let volume = self.observed.volumes().find(|it| it.uid == uid);
+            self.retain(volume).await?;
+        }
+        self.delete(Kind::PersistentVolumeClaim, claim, uid).await
+    }
+
+    /// The new claim needs the name of the old one, so `retainPolicy` can keep only the PersistentVolume.
+    async fn retain(&self, claim: Option<&VolumeSeen>) -> Done {
+        let name = claim.and_then(|it| it.volume.as_ref());
+        let Some(name) = name.filter(|_| !self.desired.scale_in.delete_volumes) else {
+            return Ok(());
+        };
+        let api: Api<PersistentVolume> = Api::all(self.parts.context.client.clone());
+        let patch = Patch::Merge(json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}}));
+        let patched = Box::pin(api.patch_metadata(name, &PatchParams::default(), &patch)).await;
+        patched.map_err(|error| StepError::Retain(name.clone(), error.to_string()))?;
+        Ok(())
+    }
+
+    async fn discard(&self, claim: Option<&Named>, pod: Option<&Named>, by_force: bool) -> Done {
+        if let Some((name, uid)) = claim {
+            self.delete(Kind::PersistentVolumeClaim, name, uid).await?;
+        }
+        let Some((name, uid)) = pod else {
+            return Ok(());
+        };
+        if !by_force {
+            return self.delete(Kind::Pod, name, uid).await;
+        }
+        let (writer, namespace) = (&self.parts.context.writer, self.parts.namespace());
+        writer.force_delete_pod(namespace, name, uid).await?;
+        self.parts.context.metrics.wrote("Pod");
+        Ok(())
+    }
+
+    pub(super) async fn replace_server(
+        &self,
+        component: Component,
+        claim: Option<&Named>,
+        pod: &Named,
+    ) -> Done {
+        let (name, uid) = pod;
+        let mut all = self
+            .observed
+            .controllers
+            .pods
+            .iter()
+            .chain(&self.observed.name_servers.pods);
+        let seen = all.find(|it| it.uid == *uid);
+        if component == Component::NameServers {
+            self.refill_name_servers(Some(uid.clone())).await?;
+        } else if seen.is_some_and(|it| it.ready) {
+            // The controller that was replaced last is ready before it has caught up.
+            let page = self
+                .parts
+                .pod(name)
+                .and_then(|it| named(&it, HTTP_PORT_NAME));
+            if !page::risks(&page.map_err(StepError::NotThere)?)
+                .await
+                .is_empty()
+            {
+                return Err(StepError::NotThere(format!(
+                    "the other controllers cannot do without {name} yet"
+                )));
+            }
+        }
+        self.discard(
+            claim,
+            Some(pod),
+            seen.is_some_and(|it| it.lost_node.is_some()),
+        )
+        .await
+    }
+
+    /// Shares the KV entries, and records the pod after whose replacement that is due again.
+    pub(super) async fn refill_name_servers(&self, replaced: Option<String>) -> Done {
+        let views = self.observed.name_servers.views.iter();
+        let running = views.filter(|(_, view)| view.known().is_some());
+        let addresses: Vec<String> = running
+            .flat_map(|(name, _)| self.parts.name_server_address(name))
+            .collect();
+        self.admin().share_kv(&addresses).await?;
+        let service = self.parts.build().names().name_server();
+        self.annotate(Kind::Service, &service, ANNOTATION_REPLACED_POD, replaced)
+            .await
+    }
+}

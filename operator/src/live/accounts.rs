@@ -1,0 +1,85 @@
+//! The Secrets that access control needs, and whether the declared users are in place.
+//!
+//! **Invariant:** the key that encrypts stored passwords is never replaced, and lasts as long as the volumes.
+
+use super::declared::{Stored, in_force};
+use super::objects::Parts;
+use super::secret::{self, SecretError, StoredSecret};
+use super::servers::Servers;
+use crate::security::certificates::Files;
+use crate::security::files::{ADMINS, USERS_KEY};
+use crate::security::passwords::{Passwords, is_admin};
+use crate::security::random_key;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{Resource as _, ResourceExt as _};
+use rmq_operator_api::{AclPolicy, RetainPolicy, User};
+
+pub(crate) async fn provide_users_key(
+    parts: Parts<'_>,
+    is_in_use: bool,
+) -> Result<(), SecretError> {
+    let mut secret = StoredSecret::read(parts, parts.build().names().users_key_secret()).await?;
+    let mut files = secret.files();
+    if !files.contains_key(USERS_KEY) {
+        if is_in_use {
+            return Err(secret.unusable(format!(
+                "{USERS_KEY} is missing, and brokers have encrypted passwords with it: restore it"
+            )));
+        }
+        files.insert(USERS_KEY.to_owned(), random_key());
+    } else if secret.is_foreign() {
+        // The user has provided or restored it.
+        return Ok(());
+    }
+    let deletes_volumes = parts.cluster.spec.deletion_policy.pvc == RetainPolicy::Delete;
+    let owner = parts
+        .cluster
+        .controller_owner_ref(&())
+        .filter(|_| deletes_volumes);
+    secret.write(files, owner).await.map(drop)
+}
+
+/// Gives the super users to the NameServers and controllers, which have no access to the brokers' table.
+pub(crate) async fn publish_admins(parts: Parts<'_>) -> Result<(), SecretError> {
+    let names = parts.build().names();
+    // Read first, so that the write fails if another reconcile has published newer passwords meanwhile.
+    let mut secret = StoredSecret::read(parts, names.admins_secret()).await?;
+    let mut admins = Vec::new();
+    for user in in_force(parts, is_admin) {
+        if let Some(passwords) = passwords_of(&user, parts).await? {
+            admins.extend(passwords.admin_entries(&user, secret::now()));
+        }
+    }
+    let files = Files::from([(ADMINS.to_owned(), serde_json::json!(admins).to_string())]);
+    if secret
+        .write(files, parts.cluster.controller_owner_ref(&()))
+        .await?
+    {
+        Servers::of(parts).refresh(&secret).await;
+    }
+    Ok(())
+}
+
+/// What the user's own reconcile has stored, if it has come that far.
+pub(crate) async fn passwords_of(
+    user: &User,
+    parts: Parts<'_>,
+) -> Result<Option<Passwords>, SecretError> {
+    let secret = StoredSecret::read(parts, user.secret_name()).await?;
+    Ok(Passwords::read(&secret.files()).filter(|_| !secret.is_foreign()))
+}
+
+/// A User or AclPolicy that the brokers do not have yet. Its clients would be locked out.
+pub(crate) fn first_unready(parts: Parts<'_>) -> Option<String> {
+    unready::<User>(parts).or_else(|| unready::<AclPolicy>(parts))
+}
+
+fn unready<K: Stored>(parts: Parts<'_>) -> Option<String> {
+    let found = in_force::<K>(parts, |_| true).into_iter().find(|object| {
+        let holds = |ready: &Condition| {
+            ready.status == "True" && ready.observed_generation == object.meta().generation
+        };
+        !object.conditions().iter().any(holds)
+    })?;
+    Some(format!("{} {}", K::KIND, found.name_any()))
+}

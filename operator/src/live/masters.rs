@@ -1,0 +1,85 @@
+//! The master of each broker group, as the group's status names it.
+
+use super::addresses::broker_address;
+use super::objects::Parts;
+use crate::build::migrate;
+use crate::resources::outcome::Outcome;
+use crate::runtime::context::Context;
+use kube::ResourceExt as _;
+use rmq_admin::AskError;
+use rmq_operator_api::{DrainPhase, GroupMigrationStatus, RocketMQCluster};
+use std::collections::BTreeSet;
+
+/// The broker of one group.
+pub(crate) struct Master {
+    /// Name of the group in routes.
+    pub(crate) broker: String,
+    /// Where it listens; the error is why it cannot be asked.
+    pub(crate) address: Result<String, String>,
+}
+
+/// The master of every group of a cluster, as its status names it: any member may be it.
+pub(crate) fn masters(context: &Context, cluster: &RocketMQCluster) -> Vec<Master> {
+    let parts = Parts { context, cluster };
+    let all = 0..cluster.spec.brokers.groups;
+    all.map(|index| master(parts, index)).collect()
+}
+
+/// The masters of the groups that are being removed and not drained yet.
+pub(crate) fn masters_that_go(context: &Context, cluster: &RocketMQCluster) -> Vec<Master> {
+    let parts = Parts { context, cluster };
+    let going = undrained(parts).split_off(&cluster.spec.brokers.groups);
+    going.into_iter().map(|at| master(parts, at)).collect()
+}
+
+fn master(parts: Parts<'_>, index: i32) -> Master {
+    Master {
+        broker: parts.build().names().broker_name(index),
+        address: master_address(parts, index).and_then(|address| {
+            let entry = migrate::entry(parts.cluster, index);
+            if entry.is_some_and(GroupMigrationStatus::follows) {
+                return Err("it takes no changes before its cut-over".to_owned());
+            }
+            Ok(address)
+        }),
+    }
+}
+
+/// Groups that have a `BrokerGroup` and may have messages.
+pub(crate) fn undrained(parts: Parts<'_>) -> BTreeSet<i32> {
+    let (stores, name) = (&parts.context.stores, parts.cluster.name_any());
+    let groups = stores.groups.of_cluster(parts.namespace(), &name);
+    let undrained = groups.iter().filter_map(|group| {
+        let group = group.0.as_ref().ok()?;
+        let drain = group.status.as_ref().and_then(|s| s.drain.as_ref());
+        let drained = drain.is_some_and(|drain| drain.phase >= DrainPhase::Drained);
+        (!drained).then_some(group.spec.index)
+    });
+    undrained.collect()
+}
+
+/// Where the master that a group's status names listens.
+pub(crate) fn master_address(parts: Parts<'_>, index: i32) -> Result<String, String> {
+    let status = parts.group(index).and_then(|group| group.status);
+    let master = status.and_then(|status| status.current_master);
+    let pod = master.ok_or("it has no master")?.pod;
+    broker_address(&*parts.pod(&pod)?).map_err(|reason| format!("pod {pod}: {reason}"))
+}
+
+/// Sends a request about users to the master of every group that clients may still use, or will after its cut-over.
+pub(crate) async fn on_every_master<F>(parts: Parts<'_>, request: impl Fn(String) -> F) -> Outcome
+where
+    F: Future<Output = Result<(), AskError>>,
+{
+    let mut all = undrained(parts);
+    all.extend(0..parts.cluster.spec.brokers.groups);
+    let mut outcome = Outcome::default();
+    for index in all {
+        let broker = parts.build().names().broker_name(index);
+        match master_address(parts, index) {
+            Ok(address) => outcome.record(broker, Box::pin(request(address)).await.map(|()| true)),
+            Err(why) => outcome.failed.push(format!("{broker}: {why}")),
+        }
+    }
+    outcome
+}

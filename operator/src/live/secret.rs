@@ -1,0 +1,128 @@
+//! Reads and writes of single Secrets.
+//!
+//! **Invariant:** Secrets are read by name and never listed or watched. A write fails if the Secret has changed
+//! since it was read, so two operators cannot both generate a key. Somebody else's Secret is never written.
+
+use super::objects::Parts;
+use crate::apply::ApplyError;
+use crate::build::Kind;
+use crate::model::units;
+use crate::runtime::scope::SECURITY_NOT_INSTALLED;
+use crate::security::certificates::Files;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
+use kube::ResourceExt as _;
+use rmq_types::{Clock as _, SystemClock, Timestamp};
+
+/// Why a Secret cannot be provided. No variant contains its data.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SecretError {
+    #[error(transparent)]
+    Api(#[from] ApplyError),
+    #[error("{}", SECURITY_NOT_INSTALLED)]
+    NotInstalled,
+    #[error("Secret {name}: {problem}")]
+    Unusable { name: String, problem: String },
+}
+
+/// A Secret as it was last read or written. It need not exist.
+pub(crate) struct StoredSecret<'a> {
+    parts: Parts<'a>,
+    namespace: String,
+    name: String,
+    live: Option<Secret>,
+}
+
+impl<'a> StoredSecret<'a> {
+    pub(crate) async fn read(parts: Parts<'a>, name: String) -> Result<Self, SecretError> {
+        Self::read_in(parts, parts.namespace(), name).await
+    }
+
+    pub(crate) async fn read_in(
+        parts: Parts<'a>,
+        namespace: &str,
+        name: String,
+    ) -> Result<Self, SecretError> {
+        let live = Box::pin(parts.context.read(Kind::Secret, namespace, &name)).await?;
+        Ok(Self {
+            parts,
+            namespace: namespace.to_owned(),
+            name,
+            live,
+        })
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        self.live.is_some()
+    }
+
+    pub(crate) fn version(&self) -> Option<String> {
+        self.live.as_ref()?.resource_version()
+    }
+
+    /// Whether it exists without the labels that the operator gives this cluster's Secrets.
+    pub(crate) fn is_foreign(&self) -> bool {
+        let ours = self.parts.build().cluster_labels();
+        let lacks_label = |live: &Secret| {
+            ours.iter()
+                .any(|(key, value)| live.labels().get(key) != Some(value))
+        };
+        self.live.as_ref().is_some_and(lacks_label)
+    }
+
+    /// The values that are text.
+    pub(crate) fn files(&self) -> Files {
+        let data = self.live.iter().flat_map(|live| live.data.iter().flatten());
+        data.filter_map(|(key, value)| {
+            Some((key.clone(), String::from_utf8(value.0.clone()).ok()?))
+        })
+        .collect()
+    }
+
+    pub(crate) fn unusable(&self, problem: impl std::fmt::Display) -> SecretError {
+        SecretError::Unusable {
+            name: self.name.clone(),
+            problem: problem.to_string(),
+        }
+    }
+
+    /// Gives it these values and this owner. Returns whether that changed an existing Secret.
+    pub(crate) async fn write(
+        &mut self,
+        files: Files,
+        owner: Option<OwnerReference>,
+    ) -> Result<bool, SecretError> {
+        if self.is_foreign() {
+            return Err(
+                self.unusable("it exists, but the operator did not create it: rename or delete it")
+            );
+        }
+        let mut secret = self.live.clone().unwrap_or_default();
+        secret.metadata.name = Some(self.name.clone());
+        secret.metadata.owner_references = owner.map(|owner| vec![owner]);
+        secret
+            .labels_mut()
+            .extend(self.parts.build().cluster_labels());
+        let data = files
+            .into_iter()
+            .map(|(key, text)| (key, ByteString(text.into_bytes())));
+        secret.data = Some(data.collect());
+        if self.live.as_ref() == Some(&secret) {
+            return Ok(false);
+        }
+        let context = self.parts.context;
+        let written = Box::pin(context.writer.put_secret(&self.namespace, &secret)).await?;
+        context.metrics.wrote("Secret");
+        Ok(self.live.replace(written).is_some())
+    }
+}
+
+/// Seconds since 1970, as certificates and Secrets count them.
+pub(crate) fn now() -> i64 {
+    SystemClock.now().millis() / 1000
+}
+
+pub(crate) fn time(seconds: i64) -> Time {
+    units::time(Timestamp::from_millis(seconds.saturating_mul(1000)))
+}

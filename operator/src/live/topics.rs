@@ -1,0 +1,47 @@
+//! The Topics that name the broker groups that they are on.
+
+use super::declared::objects;
+use super::objects::Parts;
+use super::teams::guests;
+use crate::runtime::context::Context;
+use crate::teams::Declared as _;
+use kube::ResourceExt as _;
+use rmq_operator_api::{RocketMQCluster, Topic};
+use std::collections::BTreeSet;
+
+/// Topics of a cluster that are meant for some groups only: no group gets them because another has them.
+pub(crate) fn placed(context: &Context, cluster: &RocketMQCluster) -> BTreeSet<String> {
+    of_placed(context, cluster, |topic| {
+        Some(topic.topic_name().to_owned())
+    })
+}
+
+/// A `Topic` that would be on no group once group `index` has gone.
+pub(crate) fn homeless(context: &Context, cluster: &RocketMQCluster, index: i32) -> Option<String> {
+    let goes = |group: &i32| *group >= cluster.spec.brokers.groups;
+    if !goes(&index) {
+        return None;
+    }
+    let mut names = of_placed(context, cluster, |topic| {
+        let groups = &topic.spec.groups;
+        let team = topic.is_guest().then(|| format!(" in {}", topic.origin()));
+        let title = topic.name_any() + &team.unwrap_or_default();
+        (groups.contains(&index) && groups.iter().all(goes)).then_some(title)
+    });
+    names.pop_first()
+}
+
+fn of_placed(
+    context: &Context,
+    cluster: &RocketMQCluster,
+    name: impl Fn(&Topic) -> Option<String>,
+) -> BTreeSet<String> {
+    let (parts, is_placed) = (Parts { context, cluster }, |it: &Topic| {
+        !it.spec.groups.is_empty()
+    });
+    let own = objects(parts, None, |it: &Topic| !it.is_guest() && is_placed(it));
+    own.iter()
+        .chain(&guests(parts, is_placed))
+        .filter_map(name)
+        .collect()
+}

@@ -1,0 +1,42 @@
+//! When a manifest is on hold: it is invalid, or its version cannot follow the one that runs.
+
+use super::{Desired, Observed, PodSeen};
+use rmq_operator_api::is_downgrade;
+
+/// Why nothing of the manifest is carried out, if so.
+pub(crate) fn held(observed: &Observed, desired: &Desired) -> Option<String> {
+    let version = &desired.version;
+    if desired.faulty {
+        return Some("the manifest cannot be applied".to_owned());
+    }
+    let operator = desired.operator_version.as_ref();
+    if let Some(operator) = operator.filter(|operator| is_downgrade(version, operator)) {
+        return Some(format!(
+            "version {version} is newer than this operator, {operator}: upgrade the operator first"
+        ));
+    }
+    let older = newer_version(observed, desired).map(|running| {
+        format!(
+            "version {version} is older than the running version {running} and may be unable \
+                 to read its files: set spec.version to {running} or newer"
+        )
+    });
+    older.or_else(|| desired.unreadable_state.clone())
+}
+
+/// The version that all pods run, if the one asked for cannot follow it. While only some pods have
+/// been updated the way back is open, and so it is while none of the new ones ever served.
+fn newer_version<'a>(observed: &'a Observed, desired: &'a Desired) -> Option<&'a str> {
+    let last = desired.last_version.as_deref();
+    let pods = observed.groups.values().flat_map(|group| &group.pods);
+    let mut versions = pods.clone().map(|pod| pod.version.as_deref());
+    let running = match versions.next() {
+        Some(first) => first
+            .filter(|_| versions.all(|version| version == first))
+            .filter(|first| last == Some(first) || pods.clone().any(PodSeen::is_healthy)),
+        // They sleep, or the only one was deleted a moment ago; their files are there.
+        None if observed.opened_once() => last,
+        None => None,
+    };
+    running.filter(|running| is_downgrade(running, &desired.version))
+}

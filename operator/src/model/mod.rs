@@ -1,0 +1,45 @@
+//! The values that the stages of a reconcile exchange: the [`Observed`] state, the [`Desired`] state and the [`Step`]s
+//! between them.
+//!
+//! **Invariant:** nothing here does I/O. What a server did not report is [`Answer::Unknown`], never a guess or an
+//! empty list.
+
+mod archive;
+mod backlog;
+pub mod desired;
+mod health;
+mod hold;
+pub(crate) mod logs;
+mod members;
+mod migration;
+pub(crate) mod moves;
+pub mod observed;
+pub mod pod;
+mod security;
+pub(crate) mod servers;
+pub mod step;
+pub mod units;
+pub mod volume;
+pub mod window;
+
+pub use archive::ArchiveSeen;
+pub use backlog::Backlog;
+pub use desired::{
+    ControllersWanted, Desired, ExpandWanted, GroupWanted, NameServersWanted, ReadsWanted,
+    ScaleInWanted, UpdateWanted,
+};
+pub(crate) use hold::held;
+pub use members::{candidates_now, members_now};
+pub use migration::{GroupMigrationSeen, MigrationSeen};
+pub use moves::{Storage, Temporary, TemporaryPhase};
+pub use observed::{
+    Answer, BrokerSeen, ClusterSeen, ControllersSeen, DISK_FULL_PERMILLE, ElectionSeen, GroupSeen,
+    MemberKnown, NO_ID, NameServerView, NameServersSeen, ObjectsState, Observed, ProxiesSeen,
+    SetSeen, SyncStateSeen,
+};
+pub use pod::{LostNode, PodSeen, RoleLabels, Stuck, StuckReason};
+pub use rmq_admin::Risk;
+pub use security::{Obstacle, SecuritySeen};
+pub(crate) use servers::Servers;
+pub use step::{Component, RestartReason, Step, SwitchReason, Wait, WaitKind};
+pub use volume::{VolumePhase, VolumeSeen};

@@ -1,0 +1,133 @@
+//! `AclPolicy`: one part of a user's ACL on every broker group.
+//!
+//! **Invariant:** brokers hold one ACL per user, so applying or deleting any part writes the sum of all parts.
+
+use super::lifecycle::{BrokerResource, Report, Target};
+use crate::live::acls::{TEAM_ENTRIES_MAX, acl_of, ensure_access_control, fits};
+use crate::live::masters::on_every_master;
+use crate::live::objects::Parts;
+use crate::live::teams;
+use crate::resources::outcome::{NotApplied, Outcome};
+use crate::resources::user::unless_unsupported;
+use crate::runtime::context::{Context, ReconcileError};
+use crate::teams::{Declared as _, stem};
+use rmq_operator_api::{AclPolicy, AclPolicyStatus, ConditionReason, User};
+use rmq_protocol::body::PolicyEntryInfo;
+use rmq_types::ClusterName;
+
+impl BrokerResource for AclPolicy {
+    const NOUN: &'static str = "policy";
+    type Name = ();
+    type Details = ();
+
+    fn deletes(&self) -> bool {
+        true
+    }
+
+    fn parse_name(_: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn apply(&self, (): &(), target: &Target<'_>) -> Result<(Outcome, ()), NotApplied> {
+        ensure_access_control(target.parts())?;
+        if self.is_guest() || refused_team(&self.spec.user, target.parts()).is_some() {
+            return Ok((Box::pin(replace_part(self, target)).await?, ()));
+        }
+        let acl = &acl_of(&self.spec.user, target.parts())?;
+        let replace = |master: String| async move {
+            target
+                .admin
+                .replace_acl_at(&master, &self.spec.user, acl)
+                .await
+        };
+        Ok((on_every_master(target.parts(), replace).await, ()))
+    }
+
+    async fn delete(
+        &self,
+        (): &(),
+        _: ClusterName,
+        target: &Target<'_>,
+    ) -> Result<Vec<String>, String> {
+        if self.is_guest() || refused_team(&self.spec.user, target.parts()).is_some() {
+            let outcome = Box::pin(replace_part(self, target)).await;
+            return outcome.map_err(|(_, why)| why)?.into_complete();
+        }
+        let (user, admin) = (&self.spec.user, &target.admin);
+        let rest = &acl_of(user, target.parts()).map_err(|(_, why)| why)?;
+        let replace = |master: String| async move {
+            if rmq_auth::check_username(user).is_ok()
+                && unless_unsupported(admin.user_at(&master, user).await)?.is_some()
+            {
+                admin.replace_acl_at(&master, user, rest).await?;
+            }
+            Ok(())
+        };
+        on_every_master(target.parts(), replace)
+            .await
+            .into_complete()
+    }
+
+    async fn write_status(
+        &self,
+        context: &Context,
+        report: Report<()>,
+    ) -> Result<(), ReconcileError> {
+        let status = AclPolicyStatus {
+            observed_generation: self.metadata.generation,
+            summary: report.outcome.summary(),
+            conditions: vec![report.ready],
+        };
+        context
+            .write_status(self, self.status.as_ref(), &status)
+            .await?;
+        Ok(())
+    }
+}
+
+/// The prefix of the team whose `User` of this name is outside its grant.
+fn refused_team<'a>(username: &str, parts: Parts<'a>) -> Option<&'a String> {
+    let users = teams::named::<User>(parts, username);
+    let grant = teams::grant(parts.cluster, users.first()?.origin()).ok()?;
+    users[0].confined(grant).is_err().then_some(&grant.prefix)
+}
+
+/// A team replaces only the entries under its prefix, because the user may be anybody's. A refused `User` keeps
+/// those that it can have given itself, and no others.
+async fn replace_part(policy: &AclPolicy, target: &Target<'_>) -> Result<Outcome, NotApplied> {
+    let (parts, admin, user) = (target.parts(), &target.admin, &policy.spec.user);
+    let is_deleted = policy.metadata.deletion_timestamp.is_some();
+    if policy.is_guest() && !is_deleted && !fits(policy, parts) {
+        let why = format!("policies may give one user {TEAM_ENTRIES_MAX} names: use a final *");
+        return Err((ConditionReason::NotGranted, why));
+    }
+    let is_under = |entry: &PolicyEntryInfo, prefix: &String| {
+        (entry.resource.split_once(':')).is_some_and(|(_, name)| stem(name).starts_with(prefix))
+    };
+    let team = teams::grant(parts.cluster, policy.origin()).ok();
+    let is_ours = |entry: &PolicyEntryInfo| team.is_none_or(|it| is_under(entry, &it.prefix));
+    let refused = refused_team(user, parts);
+    let stays = &|entry: &PolicyEntryInfo| {
+        let is_plain = |it: &String| matches!(it.as_str(), "Pub" | "Sub" | "Get" | "List");
+        let is_plain = entry.decision == "Deny" || entry.actions.iter().all(is_plain);
+        !is_ours(entry) || (is_plain && refused.is_some_and(|it| is_under(entry, it)))
+    };
+    let edit = Box::pin(teams::books(parts)).await.acl_edit.clone();
+    let _alone = edit.lock().await;
+    let mut part = acl_of(user, parts)?.pop().unwrap_or_default();
+    part.entries.retain(is_ours);
+    let part = &part;
+    let replace = |master: String| async move {
+        if is_deleted && unless_unsupported(admin.user_at(&master, user).await)?.is_none() {
+            return Ok(());
+        }
+        let mut acl = admin.acl_at(&master, user).await?;
+        for it in &mut acl {
+            it.entries.retain(stays);
+        }
+        acl.push(part.clone());
+        acl.retain(|it| !it.entries.is_empty());
+        admin.replace_acl_at(&master, user, &acl).await
+    };
+    Ok(on_every_master(parts, replace).await)
+}

@@ -1,0 +1,152 @@
+//! What the kinds that live on brokers have in common: the cluster they name, its brokers, their
+//! condition, their finalizer.
+//!
+//! **Invariant:** an object is applied to the brokers of groups that are there now; each look goes
+//! over all of them again, so that a group that comes later gets it too. Nothing is deleted on a
+//! broker without `deletionPolicy: Delete`, and nothing is written to one while its cluster is paused.
+
+use crate::live::masters::undrained;
+use crate::live::objects::Parts;
+use crate::runtime::context::Context;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
+use kube::{Resource, ResourceExt as _};
+use rmq_admin::Answers;
+use rmq_operator_api::keys::ANNOTATION_SKIP_CLEANUP;
+use rmq_operator_api::{ConditionReason, ConditionType, RocketMQCluster};
+use std::time::Duration;
+
+/// Between two looks at an object that is as it should be.
+pub(crate) const AT_REST: Duration = Duration::from_mins(1);
+/// Between two looks at one that is not.
+pub(crate) const BUSY: Duration = Duration::from_secs(5);
+/// Most groups that are named as missing, so that the advice after them is not cut off.
+const NAMED_MAX: usize = 10;
+
+/// The cluster that an object names, in its own namespace.
+pub(crate) fn cluster_of<K: Resource>(
+    context: &Context,
+    object: &K,
+    name: &str,
+) -> Option<RocketMQCluster> {
+    let namespace = object.meta().namespace.as_deref().unwrap_or_default();
+    context.stores.cluster(namespace, name)
+}
+
+/// What is said of an object while its cluster is paused. It is not ready then, so it is looked at every
+/// [`BUSY`] and goes on that soon after the pause.
+pub(crate) fn paused(cluster: &RocketMQCluster) -> Option<(ConditionReason, String)> {
+    cluster.is_paused().then(|| {
+        let text = format!(
+            "RocketMQCluster {} is paused: nothing is changed or deleted on its brokers until it is resumed",
+            cluster.name_any()
+        );
+        (ConditionReason::ClusterPaused, text)
+    })
+}
+
+/// The groups that were asked.
+pub(crate) fn names(asked: &Answers<()>) -> Vec<String> {
+    asked
+        .iter()
+        .map(|answer| answer.target.label().to_owned())
+        .collect()
+}
+
+/// Whether what an object with these conditions means is its own to delete: it was not turned down for
+/// another, which may have gone a moment ago, and none that stays means the same.
+pub(crate) fn is_sole_owner<'a, K: Resource>(
+    mut told: impl Iterator<Item = &'a Condition>,
+    namesakes: &[K],
+) -> bool {
+    let conflict = ConditionReason::NameConflict.to_string();
+    let goes = |other: &K| other.meta().deletion_timestamp.is_some();
+    !told.any(|condition| condition.reason == conflict) && namesakes.iter().all(goes)
+}
+
+/// Whether the user gives up what brokers have of an object that is being deleted.
+pub(crate) fn skips_cleanup<K: Resource>(object: &K) -> bool {
+    let annotations = object.meta().annotations.as_ref();
+    let word = annotations.and_then(|all| all.get(ANNOTATION_SKIP_CLEANUP));
+    word.is_some_and(|word| word == "true")
+}
+
+/// Names the groups of a cluster that were not `asked` to delete something: NameServers forget a group that is
+/// down. One that is being removed counts until it is drained, for it may still be asked to stay.
+pub(crate) fn passed_over(
+    context: &Context,
+    cluster: &RocketMQCluster,
+    asked: &[String],
+) -> Option<String> {
+    let mut indexes = undrained(Parts { context, cluster });
+    indexes.extend(0..cluster.spec.brokers.groups);
+    let missing: Vec<String> = indexes
+        .into_iter()
+        .map(|index| cluster.spec.brokers.broker_name(index))
+        .filter(|name| !asked.contains(name))
+        .take(NAMED_MAX)
+        .collect();
+    (!missing.is_empty()).then(|| {
+        format!(
+            "the NameServer has no registration for {}",
+            missing.join(", ")
+        )
+    })
+}
+
+/// What is said of an object that waits for brokers to delete what it means.
+pub(crate) fn not_deleted(why: &str) -> (ConditionReason, String) {
+    let text = format!(
+        "it has not been deleted on every broker: {why}; the operator keeps retrying unless \
+             the annotation {ANNOTATION_SKIP_CLEANUP} is true"
+    );
+    (ConditionReason::Unreachable, text)
+}
+
+/// The condition `Ready`; its time changes only with its status.
+pub(crate) fn ready(
+    old: &[Condition],
+    generation: Option<i64>,
+    (status, reason, message): (bool, ConditionReason, String),
+) -> Condition {
+    let type_ = ConditionType::Ready.to_string();
+    let status = if status { "True" } else { "False" }.to_owned();
+    let before = old
+        .iter()
+        .find(|condition| condition.type_ == type_ && condition.status == status);
+    Condition {
+        last_transition_time: before.map_or_else(
+            // Whole seconds, as the API server keeps them.
+            || Time(Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default()),
+            |condition| condition.last_transition_time.clone(),
+        ),
+        message: message.chars().take(1024).collect(),
+        observed_generation: generation,
+        reason: reason.to_string(),
+        status,
+        type_,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_of_a_condition_changes_only_with_its_status() {
+        let say = |old: &[Condition], status: bool, text: &str| {
+            let reason = if status {
+                ConditionReason::Applied
+            } else {
+                ConditionReason::PartlyApplied
+            };
+            ready(old, Some(1), (status, reason, text.to_owned()))
+        };
+        let mut first = say(&[], true, "a");
+        first.last_transition_time = Time(Timestamp::UNIX_EPOCH);
+        let same = say(std::slice::from_ref(&first), true, "b");
+        assert_eq!(same.last_transition_time, first.last_transition_time);
+        let other = say(std::slice::from_ref(&first), false, "c");
+        assert_ne!(other.last_transition_time, first.last_transition_time);
+    }
+}

@@ -1,0 +1,78 @@
+//! Holds back an edit after which brokers could not read their retained history, until an annotation confirms it.
+//!
+//! **Invariant:** the groups' files say which archive their brokers use. While the edit is held, those files and the
+//! pods stay as they are. A master that cannot list its history counts as having some.
+
+use crate::live::addresses::file;
+use crate::live::masters::{master_address, undrained};
+use crate::live::objects::Parts;
+use crate::spec::archive_keys::GIVE_UP;
+use rmq_admin::Part;
+use rmq_operator_api::keys::ANNOTATION_GIVE_UP_ARCHIVE;
+use rmq_operator_api::{Field, Problem, Reason};
+use rmq_protocol::body::{HoldingKind, OtherReaders};
+
+/// Why the manifest's `archive`, or its absence, is not applied.
+pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
+    for (index, url) in abandoned(parts) {
+        let broker = parts.build().names().broker_name(index);
+        let history = match retained_topic(parts, index).await {
+            Ok(None) => continue,
+            Ok(Some(topic)) => format!("where it retains messages of {topic}"),
+            Err(why) => format!("and cannot list what it retains there ({why})"),
+        };
+        let remedy = if parts.cluster.spec.archive.is_some() {
+            "keep the credentialsSecret, caBundle and volume until the old archive is copied"
+        } else {
+            "put archive back"
+        };
+        let says = format!(
+            "{broker} would lose access to {url}, {history}: {remedy}, or give that history up \
+             with the annotation {ANNOTATION_GIVE_UP_ARCHIVE}={url}"
+        );
+        return Some(Problem {
+            field: Field::Spec("archive".to_owned()),
+            reason: Reason::Program { says },
+        });
+    }
+    None
+}
+
+/// The groups that would lose access to their archive without a confirmation, each with its URL.
+pub(super) fn abandoned(parts: Parts<'_>) -> Vec<(i32, String)> {
+    let build = parts.build();
+    let url_of = |index: i32| {
+        let told = file(parts, index, &build.names().broker_pod(index, 0))?;
+        let url = told.get("archiveUrl")?;
+        let wanted = build.broker_keys(index, 0);
+        let stays = ["archiveUrl", "archiveEndpoint"]
+            .into_iter()
+            .all(|key| told.get(key) == wanted.get(key));
+        let mut given_up = wanted.get(GIVE_UP).into_iter().flat_map(|it| it.split(','));
+        if stays || given_up.any(|it| it.trim() == url) || !parts.group(index)?.status?.opened {
+            return None;
+        }
+        let set = parts.stateful_set(&build.names().group(index));
+        let pod = set
+            .as_ref()
+            .and_then(|it| it.spec.as_ref()?.template.spec.as_ref());
+        let keeps_access = pod.is_some_and(|pod| build.keeps_access(url, pod));
+        (!keeps_access).then(|| (index, url.clone()))
+    };
+    undrained(parts).into_iter().filter_map(url_of).collect()
+}
+
+/// The first topic that has history in a group.
+async fn retained_topic(parts: Parts<'_>, index: i32) -> Result<Option<String>, String> {
+    let (address, others) = (master_address(parts, index)?, OtherReaders::default());
+    let admin = parts.identified_admin().await;
+    let holdings = admin.holdings_at(&address, Part::Broker, &others).await;
+    let mut items = holdings
+        .map_err(|error| error.to_string())?
+        .items
+        .into_iter();
+    let history = items.find(|it| matches!(it.kind, HoldingKind::History | HoldingKind::Other));
+    history
+        .map(|it| it.problem.map_or(Ok(it.topic), Err))
+        .transpose()
+}

@@ -1,0 +1,155 @@
+//! Status of a cluster and of its groups, and the events of what changed.
+//!
+//! **Invariant:** events are told after the status that they follow from was written, so that a
+//! change that could not be written is told by the pass that writes it. Nothing new, nothing
+//! written.
+
+use super::Pass;
+use crate::build::labels::Component;
+use crate::live::objects::Parts;
+use crate::model::Step;
+use crate::runtime::context::ReconcileError;
+use crate::status::{self, About, Facts, Note};
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::Resource as _;
+use rmq_operator_api::keys::LABEL_ROLE;
+use rmq_operator_api::{BrokerGroup, BrokerGroupStatus};
+
+/// Writes what a pass has seen.
+pub(crate) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), ReconcileError> {
+    let (context, cluster) = (parts.context, parts.cluster);
+    let selector = selector(parts);
+    let names = parts.build().names();
+    let proxy = cluster.spec.proxy.as_ref().map(|_| names.proxy_host());
+    let facts = Facts {
+        observed: pass.observed,
+        desired: pass.desired,
+        plan: pass.plan,
+        problems: pass.problems,
+        previous: cluster.status.as_ref(),
+        operator_version: &context.options.version,
+        selector: &selector,
+        proxy_host: proxy.as_deref(),
+        now: pass.now,
+    };
+    let mut failure = None;
+    let mut members = Vec::new();
+    for index in pass.observed.groups.keys() {
+        let Some(group) = parts.group(*index) else {
+            continue;
+        };
+        let before = group.status.as_ref();
+        let mut after = status::group(&facts, *index, group.metadata.generation, before);
+        after.opened |= pass.opened.contains(index);
+        // The watch may still have the object that this pass has deleted.
+        let removed = pass
+            .plan
+            .steps
+            .contains(&Step::RemoveGroup { group: *index });
+        if !removed && let Err(error) = one_group(parts, &group, &after).await {
+            failure.get_or_insert(error);
+        }
+        members.push(after);
+    }
+    let mut after = status::cluster(&facts, &members);
+    after.default_user_quota = pass.default_user_quota.cloned();
+    Box::pin(crate::live::teams::align(parts, &mut after.teams)).await;
+    if context
+        .write_status(cluster, cluster.status.as_ref(), &after)
+        .await?
+    {
+        for note in status::of_change(cluster.status.as_ref(), &after) {
+            tell(parts, &note).await;
+        }
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+async fn one_group(
+    parts: Parts<'_>,
+    group: &BrokerGroup,
+    after: &BrokerGroupStatus,
+) -> Result<(), ReconcileError> {
+    let (index, before) = (group.spec.index, group.status.as_ref());
+    if before.is_some_and(|before| differs_in_lag_only(before, after))
+        && !parts.context.figures.are_due(group)
+    {
+        return Ok(());
+    }
+    if !parts.context.write_status(group, before, after).await? {
+        return Ok(());
+    }
+    let moved = before.is_some_and(|before| after.history.first() != before.history.first());
+    if let (true, Some(record)) = (moved, after.history.first()) {
+        parts.context.metrics.failover(record.planned);
+    }
+    for note in status::of_group_change(index, before, after) {
+        parts.context.metrics.group_event(note.reason);
+        tell(parts, &note).await;
+    }
+    Ok(())
+}
+
+/// Whether the lag of replicas has changed, and nothing else but what moves with it.
+fn differs_in_lag_only(before: &BrokerGroupStatus, after: &BrokerGroupStatus) -> bool {
+    let besides_log_ends = |status: &BrokerGroupStatus| {
+        let mut status = status.clone();
+        status.log_ends_at = None;
+        let logs = status.members.iter_mut().filter_map(|it| it.log.as_mut());
+        logs.for_each(|log| log.end = None);
+        status
+    };
+    let besides_lag = |mut status: BrokerGroupStatus| {
+        status.summary.lag.clear();
+        for member in &mut status.members {
+            (member.lag_bytes, member.lag_millis) = (0, None);
+        }
+        if let Some(reads) = &mut status.read_routing {
+            reads.suggested_broker_id = None;
+            reads.candidates.sort_by_key(|it| it.broker_id);
+            for candidate in &mut reads.candidates {
+                candidate.lag_bytes = 0;
+            }
+        }
+        status
+    };
+    // Log ends have a pace of their own.
+    let (before, after) = (besides_log_ends(before), besides_log_ends(after));
+    before != after && besides_lag(before) == besides_lag(after)
+}
+
+/// Tells of a step that was taken.
+pub(crate) async fn step(parts: Parts<'_>, step: &Step) {
+    if let Some(note) = status::of_step(step) {
+        tell(parts, &note).await;
+    }
+}
+
+async fn tell(parts: Parts<'_>, note: &Note) {
+    let about = about(parts, note.about);
+    let events = &parts.context.events;
+    events.tell(&about, note.reason, &note.text).await;
+}
+
+/// A group that is gone is told of at its cluster.
+fn about(parts: Parts<'_>, about: About) -> ObjectReference {
+    let group = match about {
+        About::Group(index) => parts.group(index),
+        About::Cluster => None,
+    };
+    group.map_or_else(
+        || parts.cluster.object_ref(&()),
+        |group| group.object_ref(&()),
+    )
+}
+
+/// Selects one pod of each group, because an autoscaler takes the number of pods for the number of groups.
+fn selector(parts: Parts<'_>) -> String {
+    let mut labels = parts.build().selector(Component::Broker, None);
+    labels.insert(LABEL_ROLE.to_owned(), "master".to_owned());
+    labels
+        .iter()
+        .map(|(key, value)| format!("{key}={value}"))
+        .collect::<Vec<_>>()
+        .join(",")
+}

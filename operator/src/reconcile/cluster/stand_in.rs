@@ -1,0 +1,213 @@
+//! Points the Service of a lost member at the master, and back.
+//!
+//! It runs beside the reconcile loop, which waits seconds for a lost broker and learns of the loss from
+//! Kubernetes only much later. It asks the controllers alone, twice a second.
+//!
+//! **Invariant:** the annotation `rocketmq.rs/stand-in` of a Service names the pod that it selects in place of its
+//! own. Only this loop writes it, and the reconcile loop follows it. Nothing changes while the controllers do
+//! not respond, because no member gets a role then.
+
+use crate::apply::ApplyError;
+use crate::build::Kind;
+use crate::build::service::POD_NAME_LABEL;
+use crate::live::objects::Parts;
+use crate::live::stand_in::{current, has_stand_ins};
+use crate::live::workloads::socket_text;
+use crate::plan::stand_in::{Loss, Member};
+use crate::runtime::context::{Context, key};
+use kube::ResourceExt as _;
+use rmq_operator_api::ListenerType;
+use rmq_operator_api::keys::{ANNOTATION_STAND_IN, LABEL_ROLE};
+use rmq_protocol::body::ReplicasInfo;
+use rmq_types::{BrokerName, Clock as _, SystemClock};
+use serde_json::json;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// By group and ordinal.
+pub(crate) type Losses = BTreeMap<(i32, i32), Loss>;
+
+/// Checks every cluster until it is cancelled. A cluster whose controllers hang delays no other.
+pub(crate) async fn run(context: Arc<Context>) {
+    let mut checks = JoinSet::new();
+    // `None` while the cluster is being checked.
+    let mut clusters: HashMap<String, Option<Losses>> = HashMap::new();
+    loop {
+        while let Some(Ok((name, losses))) = checks.try_join_next() {
+            clusters.insert(name, Some(losses));
+        }
+        let mut known = std::mem::take(&mut clusters);
+        for object in context.stores.clusters.state() {
+            let Ok(cluster) = &object.0 else { continue };
+            let parts = Parts {
+                context: &context,
+                cluster,
+            };
+            if !has_stand_ins(parts) {
+                continue;
+            }
+            let name = key(cluster);
+            if let Some(mut losses) = known.remove(&name).unwrap_or(Some(Losses::new())) {
+                let (context, object, name) =
+                    (Arc::clone(&context), Arc::clone(&object), name.clone());
+                checks.spawn(async move {
+                    if let Ok(cluster) = &object.0 {
+                        let context = &context;
+                        check(Parts { context, cluster }, &mut losses).await;
+                    }
+                    (name, losses)
+                });
+            }
+            clusters.insert(name, None);
+        }
+        sleep(CHECK_EVERY).await;
+    }
+}
+
+/// Gives every Service back to its own pod, for an operator that stops: nobody else would when the member returns.
+pub(crate) async fn release_all(context: &Context) {
+    for object in context.stores.clusters.state() {
+        let Ok(cluster) = &object.0 else { continue };
+        let parts = Parts { context, cluster };
+        let build = parts.build();
+        for index in 0..cluster.spec.brokers.groups {
+            for ordinal in 0..parts.members(index) {
+                let own = build.names().broker_pod(index, ordinal);
+                for service in movable_services(parts, index, ordinal) {
+                    if current(parts, &service).is_some()
+                        && let Err(error) = select(parts, &service, &own, None).await
+                    {
+                        tracing::warn!(service, %error, "cannot give a Service back to its own pod");
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The Services of a member that can lead to another pod, one per listener.
+fn movable_services(parts: Parts<'_>, index: i32, ordinal: i32) -> Vec<String> {
+    let build = parts.build();
+    let additional = build.additional_listeners();
+    let movable = additional.filter(|it| it.spec.kind != ListenerType::NodePort);
+    let mut names = vec![build.client_service(index, ordinal)];
+    names.extend(movable.map(|it| it.member_name(index, ordinal)));
+    names
+}
+
+pub(crate) async fn check(parts: Parts<'_>, losses: &mut Losses) {
+    let (cluster, names) = (parts.cluster, parts.build().names());
+    let controllers = parts.controller_addresses();
+    if controllers.is_empty() {
+        return;
+    }
+    let indexes = 0..cluster.spec.brokers.groups;
+    let groups: Vec<BrokerName> = (indexes.clone())
+        .filter_map(|index| BrokerName::parse(&names.broker_name(index)).ok())
+        .collect();
+    let admin = parts.identified_admin().await;
+    let Ok(groups) = admin.controllers_at(&controllers).groups(&groups).await else {
+        return;
+    };
+    for index in indexes {
+        if let Some(info) = groups.get(&names.broker_name(index))
+            && let Err(error) = check_group(parts, index, info, losses).await
+        {
+            tracing::warn!(cluster = key(cluster), %error, "cannot change the pod that a broker's Service selects");
+        }
+    }
+}
+
+async fn check_group(
+    parts: Parts<'_>,
+    index: i32,
+    info: &ReplicasInfo,
+    losses: &mut Losses,
+) -> Result<(), ApplyError> {
+    let (build, ordinals) = (parts.build(), 0..parts.members(index));
+    let services = |ordinal| movable_services(parts, index, ordinal);
+    let pod = |ordinal| build.names().broker_pod(index, ordinal);
+    let listed = || (info.in_sync_replicas.iter()).chain(&info.not_in_sync_replicas);
+    let is_plain = |ordinal| {
+        services(ordinal)
+            .iter()
+            .all(|name| current(parts, name).is_none())
+    };
+    if listed().all(|member| member.alive) && ordinals.clone().all(is_plain) {
+        losses.retain(|(group, _), _| *group != index);
+        return Ok(());
+    }
+    let hosts = parts.facts(index).unwrap_or_default().addresses;
+    let ids_of = |ordinal| {
+        let host = hosts.get(&pod(ordinal));
+        let address = host.map(|host| socket_text(host, build.advertised_port(index, ordinal)));
+        listed().filter(move |member| Some(&member.broker_address) == address.as_ref())
+    };
+    let master = ordinals.clone().find(|ordinal| {
+        ids_of(*ordinal)
+            .any(|member| member.alive && Some(member.broker_id) == info.master_broker_id)
+    });
+    // A Service that cannot be changed must not hold up the others.
+    let mut outcome = Ok(());
+    for ordinal in ordinals {
+        let member = Member {
+            ordinal,
+            silent: ids_of(ordinal).next().is_some() && !ids_of(ordinal).any(|id| id.alive),
+            // A pause allows only what gives an address back to its own pod.
+            in_service: !parts.cluster.spec.operation.paused && is_in_service(parts, &pod(ordinal)),
+        };
+        let loss = losses.entry((index, ordinal)).or_default();
+        let stand_in = loss.stand_in(member, master, SystemClock.now()).map(pod);
+        for service in services(ordinal) {
+            let stand_in = stand_in
+                .as_deref()
+                .filter(|_| !registers_pod(parts, &service, &pod(ordinal)));
+            if stand_in != current(parts, &service).as_deref() {
+                let selected = select(parts, &service, &pod(ordinal), stand_in).await;
+                outcome = outcome.and(selected);
+            }
+        }
+    }
+    outcome
+}
+
+async fn select(
+    parts: Parts<'_>,
+    service: &str,
+    own: &str,
+    stand_in: Option<&str>,
+) -> Result<(), ApplyError> {
+    let pod = stand_in.unwrap_or(own);
+    let patch = json!({
+        "metadata": {"annotations": {ANNOTATION_STAND_IN: stand_in}},
+        "spec": {"selector": {POD_NAME_LABEL: pod}},
+    });
+    let writer = &parts.context.writer;
+    (writer.merge(parts.namespace(), Kind::Service, service, &patch)).await?;
+    tracing::info!(
+        service,
+        pod,
+        "the address of a broker leads to this pod now"
+    );
+    Ok(())
+}
+
+fn is_in_service(parts: Parts<'_>, pod: &str) -> bool {
+    parts.pod(pod).is_ok_and(|pod| {
+        pod.metadata.deletion_timestamp.is_none() && pod.labels().contains_key(LABEL_ROLE)
+    })
+}
+
+/// Whether the Service's load balancer has the pod itself as its target, as a readiness gate shows. Registering
+/// a target takes longer than a stand-in lasts, and the member would have to be registered again afterwards.
+fn registers_pod(parts: Parts<'_>, service: &str, pod: &str) -> bool {
+    let (service, pod) = (parts.service(service), parts.pod(pod).ok());
+    let kind = service.and_then(|service| service.spec.as_ref()?.type_.clone());
+    let gates = pod.and_then(|pod| Some(pod.spec.as_ref()?.readiness_gates.as_ref()?.len()));
+    kind.as_deref() == Some("LoadBalancer") && gates.is_some_and(|count| count > 0)
+}

@@ -1,0 +1,218 @@
+//! The reconcile of every [`BrokerResource`]: find its cluster, apply or delete it, and report.
+//!
+//! **Invariant:** brokers are not written while their cluster is paused, nor for the younger of two objects with
+//! one name. Deleting an object deletes on brokers only with `deletionPolicy: Delete` and no other owner.
+
+use super::broker_object::{self, AT_REST, BUSY};
+use crate::build::Kind;
+use crate::live::declared::{Stored, objects, rank};
+use crate::live::objects::Parts;
+use crate::live::teams;
+use crate::resources::outcome::{NotApplied, Outcome, invalid};
+use crate::runtime::context::{Context, ReconcileError};
+use crate::runtime::control::{Again, Reconcile};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt as _;
+use rmq_admin::AdminClient;
+use rmq_operator_api::keys::FINALIZER_BROKER_OBJECT;
+use rmq_operator_api::{ConditionReason, RocketMQCluster, TeamGrant};
+use rmq_types::ClusterName;
+
+/// A cluster whose brokers may be written.
+pub(crate) struct Target<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) cluster: &'a RocketMQCluster,
+    pub(crate) admin: AdminClient,
+}
+
+impl<'a> Target<'a> {
+    pub(crate) fn parts(&self) -> Parts<'a> {
+        Parts {
+            context: self.context,
+            cluster: self.cluster,
+        }
+    }
+
+    async fn new(context: &'a Context, cluster: &'a RocketMQCluster) -> Result<Self, NotApplied> {
+        if let Some(why) = broker_object::paused(cluster) {
+            return Err(why);
+        }
+        let admin = Parts { context, cluster }.identified_admin().await;
+        Ok(Self {
+            context,
+            cluster,
+            admin,
+        })
+    }
+}
+
+/// What goes into a status.
+pub(crate) struct Report<D> {
+    pub(crate) ready: Condition,
+    pub(crate) outcome: Outcome,
+    /// None if no broker was asked.
+    pub(crate) details: Option<D>,
+}
+
+/// A kind whose objects are kept on the brokers of one cluster. Implementing it provides [`Reconcile`].
+pub(crate) trait BrokerResource: Stored {
+    /// What messages call the thing on the brokers.
+    const NOUN: &'static str;
+    /// [`Declared::stored_name`], validated.
+    type Name: Send + Sync;
+    /// What the kind's status shows besides the [`Outcome`].
+    type Details: Send;
+
+    /// Whether deleting the object deletes it on the brokers.
+    fn deletes(&self) -> bool;
+
+    fn parse_name(name: &str) -> Result<Self::Name, String>;
+
+    /// Makes every broker group match the spec.
+    fn apply(
+        &self,
+        name: &Self::Name,
+        target: &Target<'_>,
+    ) -> impl Future<Output = Result<(Outcome, Self::Details), NotApplied>> + Send;
+
+    /// What still takes effect of a team's refused edit.
+    fn when_refused(&self, _parts: Parts<'_>) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
+    /// Deletes it and returns the brokers that did so. Fails if any broker that was asked did not.
+    fn delete(
+        &self,
+        name: &Self::Name,
+        cluster: ClusterName,
+        target: &Target<'_>,
+    ) -> impl Future<Output = Result<Vec<String>, String>> + Send;
+
+    fn write_status(
+        &self,
+        context: &Context,
+        report: Report<Self::Details>,
+    ) -> impl Future<Output = Result<(), ReconcileError>> + Send;
+}
+
+impl<K: BrokerResource> Reconcile for K {
+    async fn reconcile(&self, context: &Context) -> Result<Again, ReconcileError> {
+        let (home, origin, clusters) = (self.home(), self.origin(), &context.stores.clusters);
+        if context.namespace.as_ref().is_some_and(|it| it != home) {
+            // Another scope or another operator may serve it, so no status is overwritten.
+            if context.options.serves(home, origin) || !self.conditions().is_empty() {
+                return Ok(context.succeeded(self, None));
+            }
+            let why = format!("check spec.clusterNamespace, and that watch.teams has {origin}");
+            return report(self, context, Err((ConditionReason::ClusterNotFound, why))).await;
+        }
+        let cluster = clusters.named(home, self.cluster_ref().0);
+        let cluster = cluster.as_ref().and_then(|it| it.0.as_ref().ok());
+        let parts = cluster.map(|cluster| Parts { context, cluster });
+        let is_policy = K::KIND == Kind::AclPolicy;
+        let covers = |it: &TeamGrant| is_policy || self.stored_name().starts_with(&it.prefix);
+        let owns = || cluster.is_some_and(|it| teams::grant(it, origin).is_ok_and(covers));
+        let deletes = self.deletes() && (!self.is_guest() || owns());
+        // A team's object that was never admitted has nothing to delete.
+        let is_held = self.finalizers().contains(&FINALIZER_BROKER_OBJECT.into());
+        let was_admitted = is_held || !self.is_guest();
+        let hold = |held| context.set_finalizer(K::KIND, self, (FINALIZER_BROKER_OBJECT, held));
+        if self.meta().deletion_timestamp.is_none() {
+            let admitted = Box::pin(admit(self, parts)).await;
+            hold(deletes && (was_admitted || admitted.is_ok())).await?;
+            if let (Err((ConditionReason::NotGranted, _)), Some(parts)) = (&admitted, parts)
+                && (is_held && owns())
+            {
+                Box::pin(self.when_refused(parts)).await;
+            }
+            let applied = match admitted {
+                Ok((object, name, target)) => Box::pin(object.apply(&name, &target)).await,
+                Err(why) => Err(why),
+            };
+            return report(self, context, applied).await;
+        }
+        if let Some(parts) = parts.filter(|_| deletes && was_admitted)
+            && let Err(why) = Box::pin(delete(self, parts)).await
+        {
+            return report(self, context, Err(why)).await;
+        }
+        hold(false).await?;
+        Ok(context.succeeded(self, None))
+    }
+}
+
+/// The object as it may be applied, and where.
+async fn admit<'a, K: BrokerResource>(
+    object: &K,
+    parts: Option<Parts<'a>>,
+) -> Result<(Box<K>, K::Name, Target<'a>), NotApplied> {
+    let Some(parts) = parts else {
+        let text = format!("RocketMQCluster {} does not exist", object.cluster_ref().0);
+        return Err((ConditionReason::ClusterNotFound, text));
+    };
+    let others = namesakes(object, parts);
+    let may_know = || !object.is_guest() || teams::is_granted(object, parts.cluster);
+    if let Some(other) = (others.first()).filter(|it| may_know() && rank(*it) < rank(object)) {
+        let (kind, noun, origin, other) = (K::KIND, K::NOUN, other.origin(), other.name_any());
+        let text = format!("the {kind} {other} in {origin} already manages the same {noun}");
+        return Err((ConditionReason::NameConflict, text));
+    }
+    let name = K::parse_name(object.stored_name()).map_err(invalid)?;
+    let target = Target::new(parts.context, parts.cluster).await?;
+    Ok((Box::new(teams::admit(object, parts).await?), name, target))
+}
+
+/// Succeeds once the brokers hold nothing that this object should delete.
+async fn delete<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Result<(), NotApplied> {
+    let Parts { context, cluster } = parts;
+    let owns = broker_object::is_sole_owner(object.conditions().iter(), &namesakes(object, parts));
+    if owns
+        && !broker_object::skips_cleanup(object)
+        && cluster.metadata.deletion_timestamp.is_none()
+        && let Ok(name) = K::parse_name(object.stored_name())
+        && let Ok(cluster_name) = ClusterName::parse(cluster.cluster_name())
+    {
+        let deleted = object
+            .delete(&name, cluster_name, &Target::new(context, cluster).await?)
+            .await;
+        // Its quota went with it, and another object may ask for the same a moment later.
+        context.quota_tables.forget();
+        let brokers = deleted.map_err(|why| broker_object::not_deleted(&why))?;
+        if let Some(why) = broker_object::passed_over(context, cluster, &brokers) {
+            return Err(broker_object::not_deleted(&why));
+        }
+        tracing::info!(kind = %K::KIND, name = object.stored_name(), "deleted");
+    }
+    Ok(())
+}
+
+async fn report<K: BrokerResource>(
+    object: &K,
+    context: &Context,
+    applied: Result<(Outcome, K::Details), NotApplied>,
+) -> Result<Again, ReconcileError> {
+    let (verdict, outcome, details) = match applied {
+        Ok((outcome, details)) => (outcome.verdict(), outcome, Some(details)),
+        Err((reason, text)) => ((false, reason, text), Outcome::default(), None),
+    };
+    let again = if verdict.0 { AT_REST } else { BUSY };
+    let ready = broker_object::ready(object.conditions(), object.meta().generation, verdict);
+    object
+        .write_status(
+            context,
+            Report {
+                ready,
+                outcome,
+                details,
+            },
+        )
+        .await?;
+    Ok(context.succeeded(object, Some(again)))
+}
+
+/// The other objects that have the same name on the same cluster. Policies add up, so they have none.
+fn namesakes<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Vec<K> {
+    objects(parts, Some(object.stored_name()), |it: &K| {
+        K::KIND != Kind::AclPolicy && it.uid() != object.uid() && teams::may_name(it, parts.cluster)
+    })
+}

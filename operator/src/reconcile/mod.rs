@@ -1,0 +1,13 @@
+//! The reconciler of each kind, under the kind's name. A `BrokerGroup` is reconciled with its [`cluster`].
+//!
+//! **Invariant:** the kinds that live on brokers share one [`lifecycle`], so they all treat pauses, name conflicts and
+//! deletions alike.
+
+mod acl_policy;
+mod broker_object;
+pub(crate) mod cluster;
+pub(crate) mod consumer_group;
+pub(crate) mod lifecycle;
+mod operation;
+pub(crate) mod topic;
+mod user;

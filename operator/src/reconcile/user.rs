@@ -1,0 +1,255 @@
+//! `User`: its Secret, and its account and permissions on every broker group.
+//!
+//! **Invariant:** the Secret is the source of the password. It exists before access control is on, so that
+//! applications can be given their credentials first.
+
+use super::lifecycle::{BrokerResource, Report, Target};
+use crate::live::accounts::publish_admins;
+use crate::live::acls::{acl_of, ensure_access_control};
+use crate::live::masters::on_every_master;
+use crate::live::objects::Parts;
+use crate::live::secret::{SecretError, StoredSecret, now, time};
+use crate::live::teams;
+use crate::resources::outcome::{NotApplied, Outcome, invalid};
+use crate::resources::quota::QuotaWish;
+use crate::resources::user::{self, unless_unsupported};
+use crate::runtime::context::{Context, ReconcileError};
+use crate::security::accounts::user_info;
+use crate::security::certificates::Files;
+use crate::security::files::CA_CERT;
+use crate::security::passwords::{Passwords, is_admin};
+use crate::teams::Declared as _;
+use kube::{Resource as _, ResourceExt as _};
+use rmq_operator_api::keys::ANNOTATION_ROTATE_PASSWORD;
+use rmq_operator_api::{
+    ConditionReason, EventReason, ManagedSetting, ObjectDeletionPolicy, User, UserStatus,
+};
+use rmq_types::ClusterName;
+
+impl BrokerResource for User {
+    const NOUN: &'static str = "user";
+    type Name = String;
+    /// When the previous password expires.
+    type Details = Option<i64>;
+
+    fn deletes(&self) -> bool {
+        // A team's user is refused with `Retain`.
+        self.is_guest() || self.spec.deletion_policy == ObjectDeletionPolicy::Delete
+    }
+
+    fn parse_name(name: &str) -> Result<String, String> {
+        rmq_auth::check_username(name).map_err(|error| error.to_string())?;
+        Ok(name.to_owned())
+    }
+
+    async fn apply(
+        &self,
+        name: &String,
+        target: &Target<'_>,
+    ) -> Result<(Outcome, Option<i64>), NotApplied> {
+        let (parts, admin, now) = (target.parts(), &target.admin, now());
+        let mut credentials = Box::pin(Credentials::provide(self, parts)).await?;
+        ensure_access_control(parts)?;
+        // A mistake in the permissions or a lost password Secret must not keep a user from being disabled.
+        let (info, acl) = (
+            &user_info(self, &credentials.passwords, now),
+            acl_of(name, parts),
+        );
+        let quota = QuotaWish::of_user(self).map_err(invalid);
+        let valid_acl = acl.as_ref().ok();
+        let valid_quota = quota.as_ref().ok().and_then(Option::as_ref);
+        let outcome = on_every_master(parts, |master| async move {
+            admin.put_user_at(&master, info).await?;
+            // A withdrawal may have overtaken this reconcile.
+            let clusters = &parts.context.stores.clusters;
+            let latest = clusters.named(self.home(), &self.spec.cluster);
+            let latest = latest.as_ref().and_then(|it| it.0.as_ref().ok());
+            if self.is_guest() && latest.is_some_and(|it| !teams::is_granted(self, it)) {
+                return user::disable(admin, &master, info.clone()).await;
+            }
+            if let Some(acl) = valid_acl {
+                admin.replace_acl_at(&master, name, acl).await?;
+            }
+            if let Some(quota) = valid_quota {
+                quota
+                    .apply(admin, &master, &parts.context.quota_tables)
+                    .await?;
+            }
+            Ok(())
+        })
+        .await;
+        if is_admin(self) {
+            Box::pin(publish_admins(parts)).await?;
+        }
+        if outcome.failed.is_empty() {
+            let is_rotated = credentials.passwords.confirm(self, now);
+            credentials.store(self).await?;
+            if is_rotated {
+                let (about, note) = (self.object_ref(&()), "the Secret has a new password");
+                parts
+                    .context
+                    .events
+                    .tell(&about, EventReason::PasswordRotated, note)
+                    .await;
+            }
+        }
+        acl?;
+        quota?;
+        if let Some(error) = credentials.unreadable {
+            return Err(error.into());
+        }
+        let overlap = credentials
+            .passwords
+            .overlap(self, now)
+            .filter(|_| outcome.failed.is_empty());
+        Ok((outcome, overlap.map(|overlap| overlap.until)))
+    }
+
+    /// A mistake must not keep a user from being disabled, or its clients from trusting a new CA. The reconcile is
+    /// repeated, and so is this.
+    async fn when_refused(&self, parts: Parts<'_>) {
+        let is_first = teams::named::<Self>(parts, self.username()).first() == Some(self);
+        if !self.spec.enabled && is_first {
+            let _ = teams::disable_all(parts, &|name| name == self.username()).await;
+        }
+        let secret = StoredSecret::read_in(parts, self.origin(), self.secret_name()).await;
+        if let Some(mut secret) = secret.ok().filter(StoredSecret::exists)
+            && let Ok(connection) = Box::pin(connection(self, parts)).await
+        {
+            let files = secret.files().into_iter().chain(connection).collect();
+            let _ = secret.write(files, self.controller_owner_ref(&())).await;
+        }
+    }
+
+    /// Also while access control is off: the account would otherwise return when it is turned on again.
+    async fn delete(
+        &self,
+        name: &String,
+        _: ClusterName,
+        target: &Target<'_>,
+    ) -> Result<Vec<String>, String> {
+        let delete = |master: String| async move {
+            if self.is_guest() && teams::books(target.parts()).await.supers.contains(name) {
+                return Ok(());
+            }
+            unless_unsupported(target.admin.delete_user_at(&master, name).await)
+        };
+        on_every_master(target.parts(), delete)
+            .await
+            .into_complete()
+    }
+
+    async fn write_status(
+        &self,
+        context: &Context,
+        report: Report<Self::Details>,
+    ) -> Result<(), ReconcileError> {
+        let before = self
+            .status
+            .as_ref()
+            .map_or(&[][..], |it| &it.managed_settings);
+        let set = [(ManagedSetting::Quota, self.spec.quota.is_some())];
+        let status = UserStatus {
+            managed_settings: report.outcome.managed(before, &set),
+            observed_generation: self.metadata.generation,
+            secret: Some(self.secret_name()),
+            previous_password_expires_at: report.details.flatten().map(time),
+            summary: report.outcome.summary(),
+            conditions: vec![report.ready],
+        };
+        context
+            .write_status(self, self.status.as_ref(), &status)
+            .await?;
+        Ok(())
+    }
+}
+
+/// A user's Secret and its contents.
+struct Credentials<'a> {
+    secret: StoredSecret<'a>,
+    passwords: Passwords,
+    connection: Files,
+    /// Why `passwordSecretRef` could not be followed. The stored password stays in force.
+    unreadable: Option<SecretError>,
+}
+
+impl<'a> Credentials<'a> {
+    async fn provide(user: &User, parts: Parts<'a>) -> Result<Self, SecretError> {
+        let secret = StoredSecret::read_in(parts, user.origin(), user.secret_name()).await?;
+        let rotation = user.annotations().get(ANNOTATION_ROTATE_PASSWORD);
+        let (passwords, unreadable) = match (
+            given_password(user, parts).await,
+            Passwords::read(&secret.files()),
+        ) {
+            (Ok(given), stored) => (Passwords::requested(stored, given, rotation), None),
+            (Err(error), Some(stored)) => (stored, Some(error)),
+            (Err(error), None) => return Err(error),
+        };
+        let mut credentials = Self {
+            secret,
+            passwords,
+            connection: Box::pin(connection(user, parts)).await?,
+            unreadable,
+        };
+        credentials.store(user).await?;
+        Ok(credentials)
+    }
+
+    async fn store(&mut self, user: &User) -> Result<(), SecretError> {
+        let owner = user.controller_owner_ref(&()).filter(|_| user.deletes());
+        let mut files = self.passwords.files(user);
+        files.extend(self.connection.clone());
+        self.secret.write(files, owner).await.map(drop)
+    }
+}
+
+/// The endpoints and the CA, which pods in another namespace cannot read where the cluster keeps them.
+async fn connection(user: &User, parts: Parts<'_>) -> Result<Files, SecretError> {
+    if user.spec.cluster_namespace.is_none() {
+        return Ok(Files::new());
+    }
+    let (build, cluster) = (parts.build(), parts.cluster);
+    let of_proxy = || cluster.spec.proxy.clone()?.tls?.secret_ref;
+    let custom = [build.security().tls.secret_ref, of_proxy()];
+    let mut secrets = vec![build.names().ca_cert_secret()];
+    secrets.extend(custom.into_iter().flatten().map(|it| it.name));
+    let mut files = Files::from([("nameServer".into(), build.names().name_server_list())]);
+    let host = format!("{}.{}.svc", build.names().name_server(), parts.namespace());
+    files.insert("tlsServerName".into(), host);
+    for name in secrets {
+        if let Some(ca) = StoredSecret::read(parts, name).await?.files().get(CA_CERT) {
+            (files.entry(CA_CERT.into()).or_default()).extend([ca.trim_end(), "\n"]);
+        }
+    }
+    if let Some(at) = cluster.status.as_ref().and_then(|it| it.endpoints.clone()) {
+        files.extend(at.proxy_grpc.map(|it| ("proxyGrpc".into(), it)));
+        files.extend(at.proxy_remoting.map(|it| ("proxyRemoting".into(), it)));
+    }
+    Ok(files)
+}
+
+async fn given_password(user: &User, parts: Parts<'_>) -> Result<Option<String>, SecretError> {
+    let Some(reference) = &user.spec.password_secret_ref else {
+        return Ok(None);
+    };
+    let (secret, key) = (
+        StoredSecret::read_in(parts, user.origin(), reference.name.clone()).await?,
+        &reference.key,
+    );
+    let text = secret.files().remove(key);
+    let text = text.ok_or_else(|| {
+        secret.unusable(format!(
+            "it does not exist, or has no text under the key {key}"
+        ))
+    })?;
+    // `kubectl create secret --from-file` keeps the line break that an editor adds.
+    let password = text.trim_end_matches(['\r', '\n']);
+    rmq_auth::check_password(password).map_err(|error| secret.unusable(error))?;
+    Ok(Some(password.to_owned()))
+}
+
+impl From<SecretError> for NotApplied {
+    fn from(error: SecretError) -> Self {
+        (ConditionReason::SecretUnavailable, error.to_string())
+    }
+}

@@ -15,7 +15,7 @@ use anyhow::Context as _;
 use rmq_config::Sources;
 use rmq_net::tls::{Tls, TlsSettings};
 use rmq_operator::build::security_keys::EXTRA_CONFIG_VARIABLE;
-use rmq_operator::local::{ProcessLock, ReadyLine};
+use rmq_up::{ProcessLock, ReadyLine};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{Read as _, Write as _};
 use std::net::SocketAddr;

@@ -4,7 +4,7 @@
 //! where cells have no spaces.
 
 use comfy_table::{ContentArrangement, Table, presets};
-use rmq_operator::local::Columns;
+use rmq_up::Columns;
 
 /// Renders rows under their heads.
 pub(crate) fn render<Row>(head: &[&str], rows: impl IntoIterator<Item = Row>) -> String

@@ -18,16 +18,21 @@ pub fn concerns_security(key: &str) -> bool {
 }
 
 /// What the keys of every server follow from.
-pub(crate) struct Settings<'a> {
-    pub(crate) spec: &'a SecuritySpec,
-    pub(crate) stage: SecurityStage,
-    pub(crate) peer_name: &'a str,
+#[derive(Debug)]
+pub struct Settings<'a> {
+    /// `spec.security`.
+    pub spec: &'a SecuritySpec,
+    /// The stage to run at.
+    pub stage: SecurityStage,
+    /// The name in the servers' certificate.
+    pub peer_name: &'a str,
     /// The directory with the [files](crate::security::files).
-    pub(crate) dir: &'a str,
+    pub dir: &'a str,
 }
 
 impl Settings<'_> {
-    pub(crate) fn keys(&self, component: Component) -> Keys {
+    /// The keys of one role.
+    pub fn keys(&self, component: Component) -> Keys {
         let peer_mode = match self.stage.links {
             LinkStage::Disabled => return Keys::new(),
             LinkStage::Accept => "accept",

@@ -5,6 +5,7 @@ use crate::live::acls::{acl_of, ensure_access_control};
 use crate::live::declared::in_force;
 use crate::live::objects::Parts;
 use crate::live::secret::now;
+use crate::resources::user::Account;
 use crate::security::accounts::user_info;
 use kube::ResourceExt as _;
 use rmq_admin::AskError;
@@ -23,14 +24,11 @@ pub(crate) async fn seed(parts: Parts<'_>, master: &str) -> Result<(), String> {
             .map_err(|error| error.to_string())?;
         if let (Some(passwords), Ok(acl)) = (passwords, acl_of(user.username(), parts)) {
             let failed = |error: AskError| format!("User {}: {error}", user.name_any());
-            admin
-                .put_user_at(master, &user_info(&user, &passwords, now()))
-                .await
-                .map_err(failed)?;
-            admin
-                .replace_acl_at(master, user.username(), &acl)
-                .await
-                .map_err(failed)?;
+            let account = Account {
+                info: &user_info(&user, &passwords, now()),
+                acl: Some(&acl),
+            };
+            account.apply(&admin, master).await.map_err(failed)?;
         }
     }
     Ok(())

@@ -3,20 +3,13 @@
 use super::addresses::broker_address;
 use super::objects::Parts;
 use crate::build::migrate;
+use crate::resources::brokers::{Host, Master};
 use crate::resources::outcome::Outcome;
 use crate::runtime::context::Context;
 use kube::ResourceExt as _;
 use rmq_admin::AskError;
 use rmq_operator_api::{DrainPhase, GroupMigrationStatus, RocketMQCluster};
 use std::collections::BTreeSet;
-
-/// The broker of one group.
-pub(crate) struct Master {
-    /// Name of the group in routes.
-    pub(crate) broker: String,
-    /// Where it listens; the error is why it cannot be asked.
-    pub(crate) address: Result<String, String>,
-}
 
 /// The master of every group of a cluster, as its status names it: any member may be it.
 pub(crate) fn masters(context: &Context, cluster: &RocketMQCluster) -> Vec<Master> {
@@ -34,6 +27,7 @@ pub(crate) fn masters_that_go(context: &Context, cluster: &RocketMQCluster) -> V
 
 fn master(parts: Parts<'_>, index: i32) -> Master {
     Master {
+        index,
         broker: parts.build().names().broker_name(index),
         address: master_address(parts, index).and_then(|address| {
             let entry = migrate::entry(parts.cluster, index);
@@ -82,4 +76,21 @@ where
         }
     }
     outcome
+}
+
+/// The groups that a topic's fixed list of queues may name.
+pub(crate) fn hosts(parts: Parts<'_>) -> Vec<Host> {
+    let mut indexes = undrained(parts);
+    indexes.extend(0..parts.cluster.spec.brokers.groups);
+    let host = |index| {
+        let status = parts.group(index).and_then(|it| it.status);
+        let status = status.unwrap_or_default();
+        Host {
+            index,
+            broker: parts.cluster.spec.brokers.broker_name(index),
+            address: master_address(parts, index).ok().filter(|_| status.opened),
+            leaves: index >= parts.cluster.spec.brokers.groups || status.drain.is_some(),
+        }
+    };
+    indexes.into_iter().map(host).collect()
 }

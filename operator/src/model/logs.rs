@@ -11,7 +11,8 @@ use rmq_types::health::Impairment;
 const FAULT_MAX: usize = 256;
 
 /// How the members of one group are named and repaired. Members are given by broker id.
-pub(crate) trait Remedies {
+pub trait Remedies {
+    /// What messages call it.
     fn name(&self, id: i64) -> String;
     /// The command that forces its election.
     fn elect(&self, id: i64) -> String;
@@ -22,7 +23,7 @@ pub(crate) trait Remedies {
 }
 
 /// What a broker reports of damage and of its volume. Java brokers report none of it.
-pub(crate) fn of_runtime(runtime: &BrokerRuntime) -> LogStatus {
+pub fn of_runtime(runtime: &BrokerRuntime) -> LogStatus {
     let printable = |text: &str| {
         let plain = text.chars().map(|c| if c.is_control() { ' ' } else { c });
         plain.take(FAULT_MAX).collect()
@@ -40,7 +41,7 @@ pub(crate) fn of_runtime(runtime: &BrokerRuntime) -> LogStatus {
 }
 
 /// Adds what the controllers know to a broker's own report.
-pub(crate) fn merged(mut own: LogStatus, reported: Option<MemberLog>) -> LogStatus {
+pub fn merged(mut own: LogStatus, reported: Option<MemberLog>) -> LogStatus {
     let Some(log) = reported else {
         return own;
     };
@@ -71,7 +72,7 @@ pub(crate) fn merged(mut own: LogStatus, reported: Option<MemberLog>) -> LogStat
 }
 
 /// The impairment of the member with this name.
-pub(crate) fn impairment(impairment: Impairment, member: &str) -> ImpairmentStatus {
+pub fn impairment(impairment: Impairment, member: &str) -> ImpairmentStatus {
     ImpairmentStatus {
         kind: impairment.kind.name().to_owned(),
         millis: impairment.millis.try_into().unwrap_or(i64::MAX),
@@ -80,7 +81,7 @@ pub(crate) fn impairment(impairment: Impairment, member: &str) -> ImpairmentStat
 }
 
 /// The most serious fault of a log.
-pub(crate) fn fault(log: &LogStatus) -> Option<Fault> {
+pub fn fault(log: &LogStatus) -> Option<Fault> {
     let trust = match log.trust {
         Some(Trust::Diverged) => Some(LogTrust::Diverged),
         Some(Trust::Foreign) => Some(LogTrust::Foreign),
@@ -100,7 +101,7 @@ pub(crate) fn reason(fault: &Fault) -> ConditionReason {
 }
 
 /// What is wrong with the log of member `id`, and what to do. The text follows the member's name.
-pub(crate) fn problem(
+pub fn problem(
     log: &LogStatus,
     id: i64,
     master: Option<i64>,
@@ -156,7 +157,7 @@ fn foreign(log: &LogStatus, id: i64, master: Option<i64>, remedies: &dyn Remedie
 }
 
 /// Why the controllers elect no master.
-pub(crate) fn waiting(waiting: &Waiting, remedies: &dyn Remedies) -> WaitingStatus {
+pub fn waiting(waiting: &Waiting, remedies: &dyn Remedies) -> WaitingStatus {
     let (message, command) =
         Controllers::explain_wait(waiting, &|id| remedies.name(id), &|id| remedies.elect(id));
     WaitingStatus {
@@ -168,7 +169,7 @@ pub(crate) fn waiting(waiting: &Waiting, remedies: &dyn Remedies) -> WaitingStat
 }
 
 /// The latest epoch whose election may have lost acknowledged messages.
-pub(crate) fn lossy_epoch(group: &ReplicasInfo) -> Option<i64> {
+pub fn lossy_epoch(group: &ReplicasInfo) -> Option<i64> {
     let mut elections = group.elections.iter();
     let lossy =
         elections.rfind(|one| one.master_broker_id.is_some() && (one.unclean || one.incomplete));

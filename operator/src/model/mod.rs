@@ -9,7 +9,7 @@ mod backlog;
 pub mod desired;
 mod health;
 mod hold;
-pub(crate) mod logs;
+pub mod logs;
 mod members;
 mod migration;
 pub(crate) mod moves;

@@ -46,7 +46,7 @@ pub(crate) const fn rounded_millis(millis: i64) -> i64 {
 }
 
 /// Bytes with a unit of Kubernetes.
-pub(crate) fn sized(bytes: i64) -> String {
+pub fn sized(bytes: i64) -> String {
     const UNITS: [&str; 5] = ["", "Ki", "Mi", "Gi", "Ti"];
     let mut value = bytes.max(0);
     let mut unit = 0;

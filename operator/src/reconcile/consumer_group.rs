@@ -5,19 +5,16 @@
 
 use super::broker_object;
 use super::lifecycle::{BrokerResource, Report, Target};
-use crate::live::masters::{self, Master};
 use crate::model::units::rounded;
+use crate::resources::consumer_group::{self, Placed, dead_letters};
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
-use crate::resources::quota::QuotaWish;
-use crate::resources::retention::{self, Applied, RetentionWish};
-use crate::resources::{copied, lite};
+use crate::resources::retention;
 use crate::runtime::context::{Context, ReconcileError};
-use rmq_admin::{AdminClient, AskError, BrokerProgress, Scope};
+use rmq_admin::{AdminClient, BrokerProgress, Scope};
 use rmq_operator_api::{
     ConsumerGroup, ConsumerGroupStatus, ManagedMode, ManagedSetting, StoredStatus, TopicLag,
 };
-use rmq_protocol::body::SubscriptionGroupConfig;
-use rmq_types::{ClusterName, GroupName, TopicName, system};
+use rmq_types::{ClusterName, GroupName};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most topics that a status names.
@@ -88,57 +85,17 @@ impl BrokerResource for ConsumerGroup {
         name: &GroupName,
         target: &Target<'_>,
     ) -> Result<(Outcome, Use), NotApplied> {
-        let quota = QuotaWish::of_group(self).map_err(invalid)?;
-        let dead_letters = dead_letters(self).map_err(invalid)?;
-        lite::check_binding(self).map_err(invalid)?;
-        let (mut outcome, mut seen) = (Outcome::default(), Use::default());
-        let (admin, mut addresses) = (&target.admin, Vec::new());
-        for Master { broker, address } in masters::masters(target.context, target.cluster) {
-            let address = match address {
-                Ok(address) => address,
-                Err(reason) => {
-                    outcome.failed.push(format!("{broker}: {reason}"));
-                    continue;
-                }
-            };
-            if copied::wins(self, self.spec.managed, &broker) {
-                let has = target
-                    .context
-                    .group_tables
-                    .recent_group(admin, &address, name.as_str());
-                let why = match Box::pin(has).await {
-                    Ok(has) => has.is_none().then(|| copied::DELETED.to_owned()),
-                    Err(error) => Some(error.to_string()),
-                };
-                if let Some(why) = why {
-                    outcome.failed.push(format!("{broker}: {why}"));
-                    continue;
-                }
-            }
-            let applied = async {
-                let mut is_same = at_broker(self, target.context, admin, &address).await?;
-                if let Some(quota) = &quota {
-                    is_same &= quota
-                        .apply(admin, &address, &target.context.quota_tables)
-                        .await?;
-                }
-                match &dead_letters {
-                    Some((topic, wish)) if is_same => wish.apply(admin, &address, topic).await,
-                    _ => Ok(Applied::from(is_same)),
-                }
-            };
-            let applied = Box::pin(applied).await;
-            if applied.is_ok() {
-                look(admin, &address, name, &mut seen).await;
-            }
-            outcome.record(broker, applied);
-            addresses.push(address);
+        let placed = Box::pin(consumer_group::apply(self, target)).await;
+        let Placed { outcome, holders } = placed.map_err(invalid)?;
+        let mut seen = Use::default();
+        for address in &holders {
+            look(&target.admin, address, name, &mut seen).await;
         }
-        if let Some((topic, _)) = &dead_letters
+        if let Ok(Some((topic, _))) = dead_letters(self)
             && self.spec.dead_letter_retention.is_some()
             && outcome.failed.is_empty()
         {
-            seen.dead_letters = retention::stored(admin, &addresses, topic).await;
+            seen.dead_letters = retention::stored(&target.admin, &holders, &topic).await;
         }
         seen.partial |= !outcome.failed.is_empty();
         Ok((outcome, seen))
@@ -214,54 +171,6 @@ impl BrokerResource for ConsumerGroup {
     }
 }
 
-/// The group's dead-letter topic and its retention, if the operator looks after that.
-pub(crate) fn dead_letters(
-    group: &ConsumerGroup,
-) -> Result<Option<(TopicName, RetentionWish)>, String> {
-    let Some(wish) = RetentionWish::of_dead_letters(group)? else {
-        return Ok(None);
-    };
-    let topic = TopicName::parse(&system::dlq_topic(group.group_name()));
-    Ok(Some((topic.map_err(|error| error.to_string())?, wish)))
-}
-
-/// Whether the broker has the group as it is written, afterwards.
-async fn at_broker(
-    group: &ConsumerGroup,
-    context: &Context,
-    admin: &AdminClient,
-    address: &str,
-) -> Result<bool, AskError> {
-    let (tables, name) = (&context.group_tables, group.group_name());
-    let recent = tables.recent_group(admin, address, name).await?;
-    if let Some(same) = settled(group, recent.as_ref()) {
-        return Ok(same);
-    }
-    if recent.is_none() && group.spec.managed == ManagedMode::Full {
-        let new = wanted(group, None);
-        admin.change_group_config(address, None, &new).await?;
-        tables.note(address, name.to_owned(), new);
-        return Ok(true);
-    }
-    // What was so a moment ago is too little to change anything.
-    let has = tables.current_group(admin, address, name).await?;
-    if let Some(same) = settled(group, has.as_ref()) {
-        return Ok(same);
-    }
-    let wanted = wanted(group, has.as_ref());
-    admin
-        .change_group_config(address, has.as_ref(), &wanted)
-        .await?;
-    let now = tables.current_group(admin, address, name).await?;
-    Ok(now == Some(wanted))
-}
-
-/// Whether a broker has the group as it is written; none when it is to be sent there.
-fn settled(group: &ConsumerGroup, has: Option<&SubscriptionGroupConfig>) -> Option<bool> {
-    let same = *has? == wanted(group, has);
-    (same || group.spec.managed == ManagedMode::AdoptOnly).then_some(same)
-}
-
 /// Lag and members; what cannot be had is left out.
 async fn look(admin: &AdminClient, address: &str, name: &GroupName, seen: &mut Use) {
     match admin.progress_at(address, name, None).await {
@@ -270,32 +179,10 @@ async fn look(admin: &AdminClient, address: &str, name: &GroupName, seen: &mut U
     }
 }
 
-/// Pure: the group as it is written, over what a broker has.
-pub(crate) fn wanted(
-    group: &ConsumerGroup,
-    has: Option<&SubscriptionGroupConfig>,
-) -> SubscriptionGroupConfig {
-    let spec = &group.spec;
-    let mut wanted = has
-        .cloned()
-        .unwrap_or_else(|| SubscriptionGroupConfig::named(group.group_name()));
-    wanted.consume_enable = spec.enabled;
-    wanted.consume_broadcast_enable = spec.broadcast;
-    wanted.consume_message_orderly = spec.orderly;
-    if spec.retry_max_times >= 0 {
-        wanted.retry_max_times = spec.retry_max_times;
-    }
-    wanted.retry_queue_nums = spec.retry_queues;
-    lite::bind(group, &mut wanted);
-    wanted
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use rmq_admin::QueueProgress;
-    use rmq_operator_api::ConsumerGroupSpec;
-    use serde_json::json;
 
     #[test]
     fn the_topics_with_the_most_left_are_told_and_those_without_any_are_not() {
@@ -325,39 +212,5 @@ mod tests {
             .collect();
         assert_eq!(told, [("b".to_owned(), 210), ("a".to_owned(), 10)]);
         assert_eq!(seen.lag(), 212);
-    }
-
-    #[test]
-    fn a_group_is_sent_where_it_is_missing_or_differs_unless_it_is_only_adopted() {
-        let of = |managed: &str| {
-            let spec = json!({"cluster": "c", "managed": managed});
-            let spec: ConsumerGroupSpec = serde_json::from_value(spec).unwrap();
-            ConsumerGroup::new("g", spec)
-        };
-        let (ours, theirs) = (of("Full"), of("AdoptOnly"));
-        let same = wanted(&ours, None);
-        let mut other = same.clone();
-        other.consume_enable = !same.consume_enable;
-        assert_eq!(settled(&ours, Some(&same)), Some(true));
-        assert_eq!(settled(&ours, Some(&other)), None);
-        assert_eq!(settled(&theirs, Some(&other)), Some(false));
-        assert_eq!((settled(&ours, None), settled(&theirs, None)), (None, None));
-    }
-
-    #[test]
-    fn what_the_object_does_not_say_keeps_its_value() {
-        let spec: ConsumerGroupSpec =
-            serde_json::from_value(json!({"cluster": "c", "orderly": true, "retryMaxTimes": -1}))
-                .unwrap();
-        let group = ConsumerGroup::new("g", spec);
-        let mut has = SubscriptionGroupConfig::named("g");
-        has.retry_max_times = 3;
-        has.consume_timeout_minute = 1;
-        let wanted = wanted(&group, Some(&has));
-        assert!(wanted.consume_message_orderly);
-        assert_eq!(
-            (wanted.retry_max_times, wanted.consume_timeout_minute),
-            (3, 1)
-        );
     }
 }

@@ -7,8 +7,11 @@ use super::broker_object::{self, AT_REST, BUSY};
 use crate::build::Kind;
 use crate::live::declared::{Stored, objects, rank};
 use crate::live::objects::Parts;
-use crate::live::teams;
+use crate::live::{masters, teams};
+use crate::resources::brokers::{Brokers, Host, Master};
+use crate::resources::group_tables::GroupTables;
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
+use crate::resources::quota::QuotaTables;
 use crate::runtime::context::{Context, ReconcileError};
 use crate::runtime::control::{Again, Reconcile};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -43,6 +46,32 @@ impl<'a> Target<'a> {
             cluster,
             admin,
         })
+    }
+}
+
+impl Brokers for Target<'_> {
+    fn admin(&self) -> &AdminClient {
+        &self.admin
+    }
+
+    fn masters(&self) -> Vec<Master> {
+        masters::masters(self.context, self.cluster)
+    }
+
+    fn draining_masters(&self) -> Vec<Master> {
+        masters::masters_that_go(self.context, self.cluster)
+    }
+
+    fn hosts(&self) -> Vec<Host> {
+        masters::hosts(self.parts())
+    }
+
+    fn group_tables(&self) -> &GroupTables {
+        &self.context.group_tables
+    }
+
+    fn quota_tables(&self) -> &QuotaTables {
+        &self.context.quota_tables
     }
 }
 

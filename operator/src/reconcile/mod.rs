@@ -6,8 +6,8 @@
 mod acl_policy;
 mod broker_object;
 pub(crate) mod cluster;
-pub(crate) mod consumer_group;
+mod consumer_group;
 pub(crate) mod lifecycle;
 mod operation;
-pub(crate) mod topic;
+mod topic;
 mod user;

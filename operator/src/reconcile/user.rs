@@ -12,7 +12,7 @@ use crate::live::secret::{SecretError, StoredSecret, now, time};
 use crate::live::teams;
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
 use crate::resources::quota::QuotaWish;
-use crate::resources::user::{self, unless_unsupported};
+use crate::resources::user::{Account, unless_unsupported};
 use crate::runtime::context::{Context, ReconcileError};
 use crate::security::accounts::user_info;
 use crate::security::certificates::Files;
@@ -56,21 +56,15 @@ impl BrokerResource for User {
             acl_of(name, parts),
         );
         let quota = QuotaWish::of_user(self).map_err(invalid);
-        let valid_acl = acl.as_ref().ok();
+        let account = Account {
+            info,
+            acl: acl.as_deref().ok(),
+        };
+        let is_granted = move || is_still_granted(self, parts.context);
         let valid_quota = quota.as_ref().ok().and_then(Option::as_ref);
         let outcome = on_every_master(parts, |master| async move {
-            admin.put_user_at(&master, info).await?;
-            // A withdrawal may have overtaken this reconcile.
-            let clusters = &parts.context.stores.clusters;
-            let latest = clusters.named(self.home(), &self.spec.cluster);
-            let latest = latest.as_ref().and_then(|it| it.0.as_ref().ok());
-            if self.is_guest() && latest.is_some_and(|it| !teams::is_granted(self, it)) {
-                return user::disable(admin, &master, info.clone()).await;
-            }
-            if let Some(acl) = valid_acl {
-                admin.replace_acl_at(&master, name, acl).await?;
-            }
-            if let Some(quota) = valid_quota {
+            account.apply_if_granted(admin, &master, is_granted).await?;
+            if let Some(quota) = valid_quota.filter(|_| is_granted()) {
                 quota
                     .apply(admin, &master, &parts.context.quota_tables)
                     .await?;
@@ -162,6 +156,14 @@ impl BrokerResource for User {
             .await?;
         Ok(())
     }
+}
+
+/// Reads the cluster again, because a withdrawal may have overtaken this reconcile.
+fn is_still_granted(user: &User, context: &Context) -> bool {
+    let clusters = &context.stores.clusters;
+    let latest = clusters.named(user.home(), &user.spec.cluster);
+    let latest = latest.as_ref().and_then(|cached| cached.0.as_ref().ok());
+    !user.is_guest() || latest.is_none_or(|cluster| teams::is_granted(user, cluster))
 }
 
 /// A user's Secret and its contents.

@@ -10,20 +10,10 @@ pub(crate) const DELETED: &str = "it was deleted after `rocketmq migrate manifes
                                   object, or set managed: Full to create it again";
 
 /// Whether the state that `broker` has copied wins over the object.
-pub(crate) fn wins(object: &impl Resource, mode: ManagedMode, broker: &str) -> bool {
+pub fn wins(object: &impl Resource, mode: ManagedMode, broker: &str) -> bool {
     let names = object.annotations().get(ANNOTATION_COPIED_ON);
     mode == ManagedMode::AdoptOnly
         && names.is_some_and(|all| all.split(',').any(|it| it.trim() == broker))
-}
-
-/// Fails with the report if what a broker `has` copied is not what the object says.
-pub(crate) fn check<T: PartialEq>(has: Option<&T>, wanted: &T) -> Result<(), &'static str> {
-    if has.ok_or(DELETED)? == wanted {
-        return Ok(());
-    }
-    Err(
-        "it keeps the different settings that were copied from the old cluster; correct the object, or set managed: Full",
-    )
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ const GROUPS_MAX: usize = 50_000;
 
 /// Tables by the address of their broker.
 #[derive(Debug)]
-pub(crate) struct GroupTables<K = String, V = SubscriptionGroupConfig>(
+pub struct GroupTables<K = String, V = SubscriptionGroupConfig>(
     Mutex<HashMap<String, Table<K, V>>>,
     /// Held by whoever is asking that broker.
     Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,

@@ -2,10 +2,14 @@
 //!
 //! **Invariant:** nothing here uses the API server. The caller says where the masters are.
 
-pub(crate) mod copied;
-pub(crate) mod group_tables;
-pub(crate) mod lite;
-pub(crate) mod outcome;
-pub(crate) mod quota;
+pub mod brokers;
+pub mod consumer_group;
+pub mod copied;
+pub mod default_retention;
+pub mod group_tables;
+pub mod lite;
+pub mod outcome;
+pub mod quota;
 pub(crate) mod retention;
-pub(crate) mod user;
+pub mod topic;
+pub mod user;

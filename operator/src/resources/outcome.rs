@@ -14,15 +14,15 @@ pub(crate) fn invalid(why: String) -> NotApplied {
 
 /// What came of one object on every broker.
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
+pub struct Outcome {
     /// Groups that have it as it is written.
     pub(crate) applied: Vec<String>,
     /// Why others have not.
-    pub(crate) failed: Vec<String>,
+    pub failed: Vec<String>,
     /// Groups that have it otherwise, and it is to be left so.
-    pub(crate) differs: Vec<String>,
+    pub differs: Vec<String>,
     /// What groups wait to have confirmed.
-    pub(crate) held: Vec<String>,
+    pub held: Vec<String>,
     /// A broker refused it.
     pub(crate) refused: bool,
     /// What is still to come on groups that it, or a part of it, shall leave.

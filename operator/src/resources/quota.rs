@@ -11,11 +11,11 @@ use rmq_operator_api::{
 use rmq_protocol::body::{Quota, QuotaEntry, QuotaKind};
 
 /// The quotas that masters reported a moment ago.
-pub(crate) type QuotaTables = GroupTables<(QuotaKind, String), Quota>;
+pub type QuotaTables = GroupTables<(QuotaKind, String), Quota>;
 
 /// What a master should have.
 #[derive(Clone, Debug)]
-pub(crate) struct QuotaWish {
+pub struct QuotaWish {
     entry: QuotaEntry,
     mode: ManagedMode,
 }
@@ -62,14 +62,16 @@ impl QuotaWish {
         Self::new(key, quota, was_applied, group.spec.managed)
     }
 
-    pub(crate) fn of_user(user: &User) -> Result<Option<Self>, String> {
+    /// A user's own quota; none if the brokers are to be left alone.
+    pub fn of_user(user: &User) -> Result<Option<Self>, String> {
         let quota = user.spec.quota.as_ref().map(user_quota);
         let was_applied = (user.status.as_ref()).is_some_and(|it| has_quota(&it.managed_settings));
         let key = (QuotaKind::User, user.username());
         Self::new(key, quota, was_applied, ManagedMode::Full)
     }
 
-    pub(crate) fn of_default(
+    /// The default for users. One that `was_applied` is removed if the spec has none.
+    pub fn of_default(
         quota: Option<&UserQuota>,
         was_applied: bool,
     ) -> Result<Option<Self>, String> {
@@ -78,7 +80,7 @@ impl QuotaWish {
     }
 
     /// Whether the master at `address` has the quota afterwards.
-    pub(crate) async fn apply(
+    pub async fn apply(
         &self,
         admin: &AdminClient,
         address: &str,

@@ -1,8 +1,52 @@
 //! A user's account on one master.
 
 use rmq_admin::{AdminClient, AskError};
-use rmq_protocol::body::UserInfo;
+use rmq_protocol::body::{PolicyInfo, UserInfo};
 use rmq_protocol::remoting::response_code::REQUEST_CODE_NOT_SUPPORTED;
+
+/// What the brokers should have of a user.
+#[derive(Clone, Copy)]
+pub struct Account<'a> {
+    /// Its name, type, state and passwords.
+    pub info: &'a UserInfo,
+    /// Its whole ACL. None leaves the ACL as it is.
+    pub acl: Option<&'a [PolicyInfo]>,
+}
+
+impl Account<'_> {
+    /// Creates or updates the account on one master.
+    pub async fn apply(self, admin: &AdminClient, master: &str) -> Result<(), AskError> {
+        self.apply_if_granted(admin, master, || true).await
+    }
+
+    /// As [`Self::apply`], but leaves the user disabled if its grant is gone. That is checked after the write,
+    /// because the write may have enabled a user that a concurrent withdrawal had just disabled.
+    pub(crate) async fn apply_if_granted(
+        self,
+        admin: &AdminClient,
+        master: &str,
+        is_granted: impl FnOnce() -> bool,
+    ) -> Result<(), AskError> {
+        admin.put_user_at(master, self.info).await?;
+        if !is_granted() {
+            return disable(admin, master, self.info.clone()).await;
+        }
+        if let Some(acl) = self.acl {
+            admin
+                .replace_acl_at(master, &self.info.username, acl)
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+impl std::fmt::Debug for Account<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Account")
+            .field("username", &self.info.username)
+            .finish_non_exhaustive()
+    }
+}
 
 /// A broker that does not know users has nothing to delete.
 pub(crate) fn unless_unsupported<T: Default>(result: Result<T, AskError>) -> Result<T, AskError> {
@@ -13,7 +57,7 @@ pub(crate) fn unless_unsupported<T: Default>(result: Result<T, AskError>) -> Res
 }
 
 /// Disables the normal users that are meant on one master.
-pub(crate) async fn disable_at(
+pub async fn disable_at(
     admin: &AdminClient,
     master: String,
     is_meant: &impl Fn(&str) -> bool,
@@ -26,8 +70,11 @@ pub(crate) async fn disable_at(
     Ok(())
 }
 
-pub(crate) async fn disable(admin: &AdminClient, at: &str, it: UserInfo) -> Result<(), AskError> {
+async fn disable(admin: &AdminClient, at: &str, user: UserInfo) -> Result<(), AskError> {
     let user_status = Some("disable".to_owned());
-    let disabled = UserInfo { user_status, ..it };
+    let disabled = UserInfo {
+        user_status,
+        ..user
+    };
     admin.put_user_at(at, &disabled).await.map(drop)
 }

@@ -7,7 +7,7 @@ use rmq_operator_api::{AclPolicy, Permission, PermissionDecision, User, UserType
 use rmq_protocol::body::{PolicyEntryInfo, PolicyInfo, UserInfo};
 
 /// The ACL of `username`: the permissions of those `users` and `policies` that name it.
-pub(crate) fn acl(
+pub fn acl(
     username: &str,
     users: &[User],
     policies: &[AclPolicy],
@@ -54,7 +54,7 @@ fn entries_of(permission: &Permission) -> Result<Vec<PolicyEntryInfo>, String> {
 }
 
 /// The user as brokers should have it at `now`.
-pub(crate) fn user_info(user: &User, passwords: &Passwords, now: i64) -> UserInfo {
+pub fn user_info(user: &User, passwords: &Passwords, now: i64) -> UserInfo {
     let overlap = passwords.overlap(user, now);
     let kind = match user.spec.kind {
         UserType::Normal => "Normal",

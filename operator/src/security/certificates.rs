@@ -12,11 +12,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 /// The texts of a Secret or directory, by key or file name.
-pub(crate) type Files = BTreeMap<String, String>;
+pub type Files = BTreeMap<String, String>;
 
 /// A certificate with its key, and the CAs to trust.
 #[derive(Clone)]
-pub(crate) struct Material {
+pub struct Material {
     trust: Vec<Certificate>,
     leaf: Certificate,
     issued: Issued,
@@ -32,9 +32,15 @@ pub(crate) enum Change {
     Retire(Material),
 }
 
+impl std::fmt::Debug for Material {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Material").finish_non_exhaustive()
+    }
+}
+
 impl Material {
     /// Reads material that makes a peer now. The error says why it does not.
-    pub(crate) fn read(files: &Files, peer_name: &str, now: i64) -> Result<Self, String> {
+    pub fn read(files: &Files, peer_name: &str, now: i64) -> Result<Self, String> {
         let (issued, leaf) = pair(files, TLS_CERT, TLS_KEY)?;
         if !leaf.names.iter().any(|name| name == peer_name) {
             return Err(format!("{TLS_CERT} lacks the name {peer_name}"));
@@ -71,7 +77,7 @@ impl Material {
     }
 
     /// Connects as a server with this material would.
-    pub(crate) fn peer(&self, peer_name: &str) -> Result<ClientTls, TlsError> {
+    pub fn peer(&self, peer_name: &str) -> Result<ClientTls, TlsError> {
         ClientTls::new(ClientTlsOptions {
             trust: Some(Pem::Text(self.bundle())),
             identity: Some(self.issued.identity()),
@@ -113,7 +119,7 @@ impl Material {
 
 /// Brings the operator's CA and the certificate that it has issued for `names` up to date. Each is replaced if it
 /// is missing, unusable or past two thirds of its life.
-pub(crate) fn renew(
+pub fn renew(
     files: &mut Files,
     spec: &CertificatesSpec,
     names: &[String],

@@ -2,18 +2,18 @@
 //!
 //! **Invariant:** time and stored state are arguments: nothing here reads a clock, a file or a Secret.
 
-pub(crate) mod accounts;
-pub(crate) mod certificates;
-pub(crate) mod files;
-pub(crate) mod passwords;
-pub(crate) mod stage;
+pub mod accounts;
+pub mod certificates;
+pub mod files;
+pub mod passwords;
+pub mod stage;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 /// 256 random bits in Base64, for the key that encrypts stored passwords.
-pub(crate) fn random_key() -> String {
+pub fn random_key() -> String {
     let mut bytes = [0; 32];
     SystemRandom::new()
         .fill(&mut bytes)
@@ -22,7 +22,7 @@ pub(crate) fn random_key() -> String {
 }
 
 /// Letters and digits only, so that no shell, URL or properties file needs quoting.
-pub(crate) fn random_password() -> String {
+pub fn random_password() -> String {
     random_key()
         .chars()
         .filter(char::is_ascii_alphanumeric)

@@ -16,7 +16,7 @@ const ROTATION: &str = "rotation";
 
 /// Times are seconds since 1970.
 #[derive(Default)]
-pub(crate) struct Passwords {
+pub struct Passwords {
     current: String,
     next: Option<String>,
     previous: Option<String>,
@@ -32,8 +32,15 @@ pub(crate) struct Overlap<'a> {
     pub(crate) until: i64,
 }
 
+impl std::fmt::Debug for Passwords {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Passwords").finish_non_exhaustive()
+    }
+}
+
 impl Passwords {
-    pub(crate) fn only(current: String) -> Self {
+    /// A password that is not being rotated.
+    pub fn only(current: String) -> Self {
         Self {
             current,
             ..Self::default()
@@ -119,7 +126,7 @@ impl Passwords {
     }
 
     /// The user's entries in the `adminCredentialsFile` of NameServers and controllers.
-    pub(crate) fn admin_entries(&self, user: &User, now: i64) -> Vec<Value> {
+    pub fn admin_entries(&self, user: &User, now: i64) -> Vec<Value> {
         let overlap = self
             .overlap(user, now)
             .filter(|overlap| now < overlap.until);
@@ -131,6 +138,6 @@ impl Passwords {
 }
 
 /// Whether NameServers and controllers accept administrative requests from this user.
-pub(crate) fn is_admin(user: &User) -> bool {
+pub fn is_admin(user: &User) -> bool {
     user.spec.enabled && user.spec.kind == UserType::Super
 }

@@ -18,7 +18,7 @@ pub(crate) fn current(cluster: &RocketMQCluster) -> SecurityStage {
 }
 
 /// The final stage. `tls_by_default` applies to a manifest without `spec.security`.
-pub(crate) fn target(spec: &RocketMQClusterSpec, tls_by_default: bool) -> SecurityStage {
+pub fn target(spec: &RocketMQClusterSpec, tls_by_default: bool) -> SecurityStage {
     let security = spec.security.as_ref();
     if !security.map_or(tls_by_default, |security| security.internal_tls) {
         return SecurityStage::default();

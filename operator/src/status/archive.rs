@@ -44,7 +44,7 @@ pub(super) fn status(facts: &Facts<'_>) -> Option<Box<ClusterArchiveStatus>> {
 }
 
 /// Fills in the recoverable window and its summary.
-pub(crate) fn set_window(status: &mut ClusterArchiveStatus, view: &ArchiveView) {
+pub fn set_window(status: &mut ClusterArchiveStatus, view: &ArchiveView) {
     // Both ends move inwards to whole seconds, so that either can be restored as it is written.
     let ends = view.window().map(|it| (up(it.from), at(it.to)));
     if let Some((from, to)) = ends.filter(|(from, to)| from.0 <= to.0) {

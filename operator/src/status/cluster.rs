@@ -341,7 +341,7 @@ fn hidden_messages(facts: &Facts<'_>) -> Vec<String> {
 }
 
 /// Renders the groups of a view; `degraded` are those to name.
-pub(crate) fn group_counts<'a>(
+pub fn group_counts<'a>(
     view: &ClusterView,
     degraded: impl Iterator<Item = &'a GroupView>,
 ) -> GroupCounts {
@@ -453,6 +453,7 @@ fn waiting_on(facts: &Facts<'_>, wait: &Wait, before: Option<&WaitingOn>) -> Wai
     }
 }
 
-pub(crate) fn count(number: usize) -> i32 {
+/// A number as a status holds it.
+pub fn count(number: usize) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
 }

@@ -16,7 +16,7 @@ mod nodes;
 mod replication;
 mod restore;
 mod security;
-pub(crate) mod view;
+pub mod view;
 mod zones;
 
 use crate::model::{Desired, Observed};
@@ -24,9 +24,9 @@ use crate::plan::Plan;
 use rmq_operator_api::{Problem, RocketMQClusterStatus};
 use rmq_types::Timestamp;
 
-pub(crate) use archive::{by_group, set_window};
-pub use cluster::cluster;
-pub(crate) use cluster::{count, group_counts};
+pub(crate) use archive::by_group;
+pub use archive::set_window;
+pub use cluster::{cluster, count, group_counts};
 pub use conditions::{Conditions, Truth, phase};
 pub use events::{About, Note, of_change, of_group_change, of_step};
 pub use group::group;

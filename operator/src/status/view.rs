@@ -116,7 +116,7 @@ fn place(pod: &PodSeen) -> String {
 }
 
 /// A problem as the reason and the message of `Ready`.
-pub(crate) fn not_ready(view: &ClusterView, problem: Problem<'_>) -> (R, String) {
+pub fn not_ready(view: &ClusterView, problem: Problem<'_>) -> (R, String) {
     match problem {
         Problem::NoNameServer => (
             R::NameServersUnavailable,
@@ -164,7 +164,7 @@ pub(crate) fn not_ready(view: &ClusterView, problem: Problem<'_>) -> (R, String)
 }
 
 /// Sets `Ready` from why the cluster is not ready, if it is not.
-pub(crate) fn set_ready(conditions: &mut Conditions<'_>, why_not: Option<(R, String)>) {
+pub fn set_ready(conditions: &mut Conditions<'_>, why_not: Option<(R, String)>) {
     let truth = Truth::of(why_not.is_none());
     let ready = || {
         (
@@ -177,7 +177,7 @@ pub(crate) fn set_ready(conditions: &mut Conditions<'_>, why_not: Option<(R, Str
 }
 
 /// Sets `Available` from a view.
-pub(crate) fn set_available(conditions: &mut Conditions<'_>, view: &ClusterView) {
+pub fn set_available(conditions: &mut Conditions<'_>, view: &ClusterView) {
     let serving = format!("{} groups accept sends", view.count(GroupView::is_writable));
     let (truth, reason, message) = match view.availability() {
         Availability::NoNameServer => (Truth::False, R::NoNameServer, "no NameServer responds"),

@@ -5,7 +5,7 @@
 use anyhow::{Context as _, ensure};
 use rmq_admin::{AdminClient, ConfigMap};
 use rmq_config::syntax::{HostPort, Syntax as _};
-use rmq_operator::local::plan::{HOST_LISTENER, HOST_LISTENER_PORT};
+use rmq_up::plan::{HOST_LISTENER, HOST_LISTENER_PORT};
 use std::time::{Duration, Instant};
 
 use super::output::Output;

@@ -15,10 +15,10 @@ use rmq_admin::{
     GroupArchive, GroupLag, GroupLags, GroupSight, GroupView, MemberView, Presence, Problem,
     Report, Scope, Survey, TOOLS_GROUP, split_addresses,
 };
-use rmq_operator::local::{Columns, group_columns, group_objects, group_status};
 use rmq_operator_api::{BrokerGroupStatus, LogStatus, WaitingStatus};
 use rmq_protocol::body::SealState;
 use rmq_types::{ClusterName, build, system};
+use rmq_up::{Columns, group_columns, group_objects, group_status};
 use serde::Serialize;
 
 use super::{

@@ -5,7 +5,7 @@
 use crate::say::say;
 use axum::{Router, http::StatusCode, routing::get};
 use rmq_http::{GetOptions, ServeOptions};
-use rmq_operator::local::LocalCluster;
+use rmq_up::LocalCluster;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
 use tokio::{net::TcpListener, task::JoinSet};

@@ -3,7 +3,7 @@
 //! **Invariant:** pure: two snapshots in, lines out. A process that only became ready as expected
 //! at the start is not news.
 
-use rmq_operator::local::{LocalCluster, Phase, ProcessState};
+use rmq_up::{LocalCluster, Phase, ProcessState};
 
 /// Name and state of each process.
 pub(super) type Snapshot = Vec<(String, ProcessState)>;

@@ -6,8 +6,7 @@ use super::keys;
 use crate::say::say;
 use anyhow::Context as _;
 use kube::ResourceExt as _;
-use rmq_operator::local::{Contents, check_user};
-use rmq_operator::run::{check_binding, lite_topic_expiry};
+use rmq_operator::resources::lite::{check_binding, lite_topic_expiry};
 use rmq_operator::spec::config_files;
 use rmq_operator::teams::{Declared, Ledger, grant_of, warning};
 use rmq_operator_api::{
@@ -16,6 +15,7 @@ use rmq_operator_api::{
     read_manifest,
 };
 use rmq_types::{GroupName, TopicName};
+use rmq_up::{Contents, check_user};
 use std::io::Read;
 use std::path::Path;
 

@@ -23,12 +23,12 @@ use clap::ValueEnum;
 use console::ConsoleReport;
 use manifest::Objects;
 use rmq_admin::ArchiveView;
-use rmq_operator::local::plan::default_data_dir;
-use rmq_operator::local::{
+use rmq_operator_api::{AccessControl, BrokerGroupStatus, RocketMQCluster};
+use rmq_up::plan::default_data_dir;
+use rmq_up::{
     ClaimError, LocalCluster, LocalPlan, Obstacle, Placement, PortChoice, PortProblem, ProcessPlan,
     Report, Row, RunOptions, StartError, TakenPort, Views, plan,
 };
-use rmq_operator_api::{AccessControl, BrokerGroupStatus, RocketMQCluster};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
@@ -536,7 +536,7 @@ async fn follow(cluster: &mut LocalCluster, stop: &mut StopSignal, output: Outpu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rmq_operator::local::{Holder, PortUse};
+    use rmq_up::{Holder, PortUse};
 
     fn taken(holder: Option<Holder>) -> TakenPort {
         TakenPort {

@@ -39,6 +39,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("rmq-proxy", 3),
     ("rmq-controller", 3),
     ("rmq-operator", 3),
+    ("rmq-up", 3),
     ("rmq-bench", 3),
     ("rmq-console", 3),
     ("rocketmq", 4),
@@ -68,6 +69,8 @@ const SAME_LAYER: &[(&str, &str)] = &[
     ("rmq-store", "rmq-files"),
     // The messages of gRPC alone: the load generator speaks as a client.
     ("rmq-bench", "rmq-proxy"),
+    // A manifest must mean the same on one host as on Kubernetes.
+    ("rmq-up", "rmq-operator"),
 ];
 /// Edges that the layers would allow and the design does not.
 const FORBIDDEN: &[(&str, &str)] = &[
@@ -75,6 +78,10 @@ const FORBIDDEN: &[(&str, &str)] = &[
     ("rmq-operator", "rmq-pop"),
     ("rmq-operator", "rmq-replica"),
     ("rmq-operator", "rmq-controller-fsm"),
+    ("rmq-up", "rmq-store"),
+    ("rmq-up", "rmq-pop"),
+    ("rmq-up", "rmq-replica"),
+    ("rmq-up", "rmq-controller-fsm"),
 ];
 /// What the pure layers (0 and 1) may not use.
 const IMPURE: &[&str] = &[

@@ -3,20 +3,15 @@
 //! **Invariant:** the groups' files say what their brokers were told, so the guard of the default needs no broker.
 //! That of the log asks them whether it would delete anything.
 
-use crate::build::config::Keys;
 use crate::live::addresses::file;
 use crate::live::masters::masters;
 use crate::live::objects::Parts;
 use crate::model::units::timestamp;
+use crate::resources::default_retention::{shortens, shorter_log};
 use crate::resources::retention::{is_confirmed, parse, warning};
-use crate::spec::archive_keys::RETENTION;
-use rmq_operator_api::{Field, LongDurationText, Problem, Reason, RocketMQCluster};
+use rmq_operator_api::{Field, Problem, Reason};
 use rmq_protocol::{body::RetentionSource, retention::Retention};
 use rmq_types::{AgreedTime, Clock as _, SystemClock};
-
-const HOUR_MILLIS: i64 = 3_600_000;
-/// The default of `fileReservedTime`.
-const LOG_HOURS: i64 = 72;
 
 /// Why the manifest's default retention is not applied, with what it would remove.
 pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
@@ -47,52 +42,12 @@ fn unconfirmed(parts: Parts<'_>) -> Option<Shortening> {
     (is_shorter && !is_confirmed(&parts.cluster.metadata, next)).then_some(Shortening(next))
 }
 
-/// For `up`: why the default of its last run stays in place of the manifest's, if it does.
-pub(crate) fn why_default_stays(
-    cluster: &RocketMQCluster,
-    last: &LongDurationText,
-) -> Option<String> {
-    let (brokers, archive) = (&cluster.spec.brokers, cluster.spec.archive.as_ref()?);
-    let next = archive.retention.as_ref().map(parse).transpose().ok()?;
-    let kept = parse(last).ok()?;
-    let told = Keys::from([(RETENTION.to_owned(), kept.millis().to_string())]);
-    let is_shorter =
-        (0..brokers.groups).any(|index| shortens(&told, next, &brokers.config_of(index)));
-    (is_shorter && !is_confirmed(&cluster.metadata, next)).then(|| {
-        format!(
-            "spec.archive.retention stays {kept}: {}",
-            warning(next, None)
-        )
-    })
-}
-
 fn worded(next: Option<Retention>, removed: Option<u64>) -> Problem {
     let says = warning(next, removed);
     Problem {
         field: Field::Spec("archive.retention".to_owned()),
         reason: Reason::Program { says },
     }
-}
-
-fn number(keys: &Keys, key: &str) -> Option<i64> {
-    keys.get(key)?.trim().parse().ok()
-}
-
-fn log(keys: &Keys) -> i64 {
-    let hours = number(keys, "fileReservedTime").unwrap_or(LOG_HOURS);
-    hours.saturating_mul(HOUR_MILLIS)
-}
-
-/// A lower `fileReservedTime` that is not confirmed, with its warning. A default retention makes it harmless.
-pub(crate) fn shorter_log(
-    cluster: &RocketMQCluster,
-    told: &Keys,
-    wanted: &Keys,
-) -> Option<(Retention, String)> {
-    let next = Retention::from_millis(log(wanted)).filter(|it| it.millis() < log(told))?;
-    let has_default = cluster.spec.archive.iter().any(|it| it.retention.is_some());
-    let says = format!("fileReservedTime: {}", warning(Some(next), None));
-    (!has_default && !is_confirmed(&cluster.metadata, Some(next))).then_some((next, says))
 }
 
 async fn log_problem(parts: Parts<'_>) -> Option<Problem> {
@@ -125,12 +80,6 @@ async fn log_problem(parts: Parts<'_>) -> Option<Problem> {
     None
 }
 
-/// Without a default retention, topics live as long as the log. [`shorter_log`] guards a change of that alone.
-fn shortens(told: &Keys, next: Option<Retention>, wanted: &Keys) -> bool {
-    let (before, next) = (number(told, RETENTION), next.map(Retention::millis));
-    before != next && next.unwrap_or_else(|| log(wanted)) < before.unwrap_or_else(|| log(told))
-}
-
 /// None unless every master reports its number.
 async fn removed(parts: Parts<'_>, next: Option<Retention>) -> Option<u64> {
     let (admin, mut sum) = (parts.admin(), 0_u64);
@@ -140,27 +89,4 @@ async fn removed(parts: Parts<'_>, next: Option<Retention>) -> Option<u64> {
         sum = sum.saturating_add(preview.ok()?.removed_messages);
     }
     Some(sum)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_retention_of_the_log_stands_in_for_a_default_that_is_not_set() {
-        let week = Keys::from([(RETENTION.to_owned(), "604800000".to_owned())]);
-        let hour = Keys::from([("fileReservedTime".to_owned(), "1".to_owned())]);
-        let plain = Keys::new();
-        for (told, next, wanted, expected) in [
-            (&week, "6d", &plain, true),
-            (&week, "8d", &plain, false),
-            (&week, "none", &plain, true),
-            (&plain, "2d", &plain, true),
-            (&plain, "4d", &hour, false),
-            (&plain, "none", &hour, false),
-        ] {
-            let found = shortens(told, next.parse().ok(), wanted);
-            assert_eq!(found, expected, "{told:?} to {next}");
-        }
-    }
 }

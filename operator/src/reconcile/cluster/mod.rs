@@ -8,7 +8,7 @@
 mod archive_change;
 mod catalog;
 mod default_quota;
-pub(crate) mod default_retention;
+mod default_retention;
 mod layout;
 mod manifest;
 pub(crate) mod preview;

@@ -4,8 +4,9 @@
 //! away makes nobody consume twice on the others. Only an operator that ends between the two does it twice.
 
 use super::Standing;
-use crate::live::masters::{self, Master};
+use crate::live::masters;
 use crate::live::objects::Parts;
+use crate::resources::brokers::Master;
 use crate::runtime::context::Context;
 use rmq_admin::ResetTo;
 use rmq_operator_api::{ConditionReason, Operation, OperationSpec, ResetPlace, RocketMQCluster};
@@ -29,7 +30,10 @@ pub(super) async fn work(
     let admin = Parts { context, cluster }.identified_admin().await;
     let mut applied = status.applied;
     let (mut failed, mut unknown) = (Vec::new(), None);
-    for Master { broker, address } in masters::masters(context, cluster) {
+    for Master {
+        broker, address, ..
+    } in masters::masters(context, cluster)
+    {
         if applied.contains(&broker) {
             continue;
         }

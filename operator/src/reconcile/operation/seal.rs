@@ -5,8 +5,9 @@
 
 use super::Standing;
 use crate::build::archive::restore_record;
-use crate::live::masters::{Master, masters, masters_that_go};
+use crate::live::masters::{masters, masters_that_go};
 use crate::live::objects::Parts;
+use crate::resources::brokers::Master;
 use crate::runtime::context::Context;
 use crate::status::by_group;
 use futures::future::join_all;

@@ -3,46 +3,92 @@
 //! **Invariant:** nothing is closed to reads while the broker lists something that was not given up, or while more may
 //! come: brokers, like Java's, accept sends from a producer with an old route.
 
-use super::placement::{Found, Placement, Readers};
-use super::{MESSAGE_TYPE, wanted};
 use crate::model::Backlog;
 use crate::model::units::{time, timestamp};
-use rmq_admin::{AskError, Part};
-use rmq_operator_api::{Expendable, LeavingGroup, ManagedMode, ObjectDeletionPolicy};
-use rmq_protocol::body::{Holdings, OtherReaders, PERM_WRITE, TopicConfig};
-use rmq_protocol::lite::is_parent;
-use rmq_types::{Clock as _, SystemClock};
+use crate::resources::outcome::Outcome;
+use crate::resources::topic::{Found, Place, Readers, shrinks, wanted};
+use rmq_admin::{AdminClient, AskError, Part};
+use rmq_operator_api::{
+    Expendable, LeavingGroup, ManagedMode, ObjectDeletionPolicy, ScaleInSpec, Topic,
+};
+use rmq_protocol::body::{Holdings, OtherReaders, PERM_WRITE};
+use rmq_types::{Clock as _, SystemClock, TopicName};
 use std::time::Duration;
 
 /// What is still waited for, if anything.
 type Wait = Result<Option<String>, AskError>;
 
-impl Placement<'_> {
-    /// The topic as it is written, except for what would hide messages of the topic that a broker `has`.
-    pub(super) fn harmless(self, has: Option<&TopicConfig>) -> TopicConfig {
-        let mut config = wanted(self.topic, has);
-        if let Some(has) = has.filter(|_| self.topic.spec.managed == ManagedMode::Full) {
-            let queues = has.read_queue_nums.max(has.write_queue_nums);
-            config.read_queue_nums = config.read_queue_nums.max(queues);
-            if is_parent(&has.attributes)
-                && let Some(kind) = has.attributes.get(MESSAGE_TYPE)
-            {
-                config
-                    .attributes
-                    .insert(MESSAGE_TYPE.to_owned(), kind.clone());
+/// The removal of what a topic's spec no longer has.
+#[derive(Clone, Copy)]
+pub(super) struct Departure<'a> {
+    pub(super) topic: &'a Topic,
+    pub(super) name: &'a TopicName,
+    pub(super) admin: &'a AdminClient,
+    pub(super) scale_in: &'a ScaleInSpec,
+    /// Whether the status may change for new figures alone; the same throughout one reconcile.
+    pub(super) are_figures_due: &'a (dyn Fn() -> bool + Sync),
+}
+
+impl Departure<'_> {
+    /// Removes drained queues from the topic's `homes`. Returns the groups that still have some to drain.
+    pub(super) async fn shrink_all(
+        self,
+        homes: &[Place],
+        readers: &Readers,
+        outcome: &mut Outcome,
+    ) -> Vec<LeavingGroup> {
+        let mut shrinking = Vec::new();
+        for Place { broker, found, .. } in homes {
+            let mut told = told(self.topic.status.as_ref().map(|it| &it.shrinking), broker);
+            if let Ok(home) = found {
+                if !shrinks(self.topic, home.config.as_ref()) {
+                    continue;
+                }
+                // Queues that were open until now get a quiet period of their own.
+                let writes = home.config.as_ref().map(|it| it.write_queue_nums);
+                told.take_if(|_| writes > Some(self.topic.spec.write_queues));
+                if outcome.applied.contains(broker) {
+                    let wait = self.shrink((broker, home), readers, &mut told).await;
+                    let wait = wait.unwrap_or_else(|error| Some(error.to_string()));
+                    outcome.pending.extend(wait.map(|why| {
+                        format!("{broker} keeps serving the queues that the spec removes: {why}")
+                    }));
+                }
             }
+            shrinking.extend(told);
         }
-        config
+        shrinking
     }
 
-    /// Whether [`Self::harmless`] holds a part of the spec back on this group.
-    pub(super) fn shrinks(self, home: &Found) -> bool {
-        let has = home.config.as_ref();
-        self.harmless(has) != wanted(self.topic, has)
+    /// Takes the topic off the `others`. Returns the groups that it is still leaving.
+    pub(super) async fn leave_all(
+        self,
+        others: Vec<Place>,
+        may_close: bool,
+        readers: &Readers,
+        outcome: &mut Outcome,
+    ) -> Vec<LeavingGroup> {
+        let before = self.topic.status.as_ref().map(|status| &status.leaving);
+        let mut leaving = Vec::new();
+        for Place { broker, found, .. } in others {
+            // The entry outlasts a failed request, so that its quiet period does not start again.
+            let mut entry = told(before, &broker);
+            let wait = match found {
+                Ok(found) => {
+                    let left = self.leave((&broker, found), may_close, readers, &mut entry);
+                    left.await.unwrap_or_else(|error| Some(error.to_string()))
+                }
+                Err(reason) => Some(reason),
+            };
+            let wait = wait.map(|why| format!("the topic is leaving {broker}: {why}"));
+            outcome.pending.extend(wait);
+            leaving.extend(entry);
+        }
+        leaving
     }
 
-    /// Applies the rest of the spec once that hides nothing. The group has [`Self::harmless`] by now.
-    pub(super) async fn shrink(
+    /// Applies the rest of the spec once that hides nothing.
+    async fn shrink(
         self,
         (broker, home): (&str, &Found),
         readers: &Readers,
@@ -70,7 +116,7 @@ impl Placement<'_> {
     }
 
     /// The next step away from a broker; keeps what is `told` of it true.
-    pub(super) async fn leave(
+    async fn leave(
         self,
         (broker, Found { address, config }): (&str, Found),
         may_close: bool,
@@ -160,4 +206,9 @@ fn closed_now(broker: &str) -> LeavingGroup {
         remaining_messages: 0,
         waiting_for: None,
     }
+}
+
+/// What a list in the status says of a broker.
+fn told(groups: Option<&Vec<LeavingGroup>>, broker: &str) -> Option<LeavingGroup> {
+    groups?.iter().find(|group| group.broker == broker).cloned()
 }

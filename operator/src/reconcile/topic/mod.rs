@@ -4,27 +4,20 @@
 //! only with `managed: Full`, and its messages go only with `deletionPolicy: Delete`.
 
 mod departure;
-pub(crate) mod order;
-mod placement;
 
 use super::broker_object;
 use super::lifecycle::{BrokerResource, Report, Target};
-use crate::resources::lite::{self, ExpiryWish};
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
-use crate::resources::quota::QuotaWish;
-use crate::resources::retention::{self, RetentionWish};
+use crate::resources::topic::{self, Placed, order};
+use crate::resources::{lite, retention};
 use crate::runtime::context::{Context, ReconcileError};
+use departure::Departure;
 use rmq_operator_api::{
     LeavingGroup, ManagedMode, ManagedSetting, StoredStatus, Topic, TopicOrderStatus, TopicStatus,
+    TopicType,
 };
-use rmq_protocol::body::TopicConfig;
-use rmq_protocol::order::{ATTRIBUTE as KEEP_ORDER, is_kept};
-use rmq_protocol::retention::ATTRIBUTE;
 use rmq_types::{ClusterName, TopicName};
 use std::sync::LazyLock;
-
-/// Attribute of a topic that says what its messages are.
-const MESSAGE_TYPE: &str = "message.type";
 
 impl BrokerResource for Topic {
     const NOUN: &'static str = "topic";
@@ -39,20 +32,52 @@ impl BrokerResource for Topic {
         TopicName::parse(name).map_err(|error| error.to_string())
     }
 
-    async fn apply(&self, name: &TopicName, target: &Target<'_>) -> Result<Looked, NotApplied> {
-        let quota = QuotaWish::of_topic(self).map_err(invalid)?;
-        let is_due = LazyLock::new(|| target.context.figures.are_due(self));
-        let placement = placement::Placement {
-            quota: quota.as_ref(),
-            retention: RetentionWish::of_topic(self).map_err(invalid)?,
-            expiry: ExpiryWish::of(self).map_err(invalid)?,
-            topic: self,
-            name,
-            admin: &target.admin,
-            scale_in: &target.cluster.spec.scale_in,
-            are_figures_due: &|| *is_due,
+    async fn apply(
+        &self,
+        name: &TopicName,
+        target: &Target<'_>,
+    ) -> Result<(Outcome, Details), NotApplied> {
+        let placed = topic::apply(self, name, target).await.map_err(invalid)?;
+        let mut details = match placed.holders() {
+            Some(holders) => Box::pin(contents(self, name, target, &holders)).await,
+            None => Details::default(),
         };
-        Ok(Box::pin(placement.look(target.context, target.cluster)).await)
+        let Placed {
+            homes,
+            mut outcome,
+            order,
+            others,
+            readers,
+        } = placed;
+        let count = target.cluster.spec.brokers.groups;
+        let absent = self.spec.groups.iter().filter(|index| **index >= count);
+        let absent = absent.map(|index| format!("the cluster has no group {index}"));
+        outcome.failed.splice(0..0, absent);
+
+        if let Some(why) = order.as_ref().and_then(|order| order.wait.clone()) {
+            outcome.pending.push(why);
+        } else {
+            let is_due = LazyLock::new(|| target.context.figures.are_due(self));
+            let departure = Departure {
+                topic: self,
+                name,
+                admin: &target.admin,
+                scale_in: &target.cluster.spec.scale_in,
+                are_figures_due: &|| *is_due,
+            };
+            // Producers need somewhere to send before a group is closed.
+            let has_open_home = homes
+                .iter()
+                .filter_map(|home| target.parts().group(home.index)?.status)
+                .any(|status| status.writable);
+            let may_close = has_open_home && outcome.verdict().0;
+            details.shrinking =
+                Box::pin(departure.shrink_all(&homes, &readers, &mut outcome)).await;
+            details.leaving =
+                Box::pin(departure.leave_all(others, may_close, &readers, &mut outcome)).await;
+        }
+        details.order = order.and_then(|order| order.report(self));
+        Ok((outcome, details))
     }
 
     async fn delete(
@@ -126,6 +151,7 @@ impl BrokerResource for Topic {
 }
 
 /// What the status shows besides the [`Outcome`].
+#[derive(Default)]
 pub(crate) struct Details {
     leaving: Vec<LeavingGroup>,
     shrinking: Vec<LeavingGroup>,
@@ -134,74 +160,21 @@ pub(crate) struct Details {
     lite_topics: Option<i64>,
 }
 
-type Looked = (Outcome, Details);
-
-/// Pure: the topic as it is written, over what a broker has. Only a new topic gets its retention and the expiry
-/// of its lite topics here: a change of either is guarded.
-pub(crate) fn wanted(topic: &Topic, has: Option<&TopicConfig>) -> TopicConfig {
-    let mut wanted = has
-        .cloned()
-        .unwrap_or_else(|| TopicConfig::named(topic.topic_name()));
-    wanted.read_queue_nums = topic.spec.read_queues;
-    if is_kept(&wanted.attributes) {
-        // The brokers set the write queues from the list.
-        wanted.read_queue_nums = wanted.read_queue_nums.max(wanted.write_queue_nums);
-    } else {
-        wanted.write_queue_nums = topic.spec.write_queues;
+/// What the masters at `holders` store of the topic.
+async fn contents(
+    topic: &Topic,
+    name: &TopicName,
+    target: &Target<'_>,
+    holders: &[String],
+) -> Details {
+    let mut details = Details::default();
+    let archive = target.cluster.spec.archive.as_ref();
+    // Only for those who use retention: an older CRD refuses a status with this field.
+    if topic.spec.retention.is_some() || archive.is_some_and(|spec| spec.retention.is_some()) {
+        details.stored = retention::stored(&target.admin, holders, name).await;
     }
-    if topic.spec.keep_order == Some(true) {
-        wanted
-            .attributes
-            .insert(KEEP_ORDER.to_owned(), "true".to_owned());
+    if topic.spec.kind == TopicType::Lite {
+        details.lite_topics = lite::count(&target.admin, holders, name).await;
     }
-    wanted.perm = topic.spec.permission.bits();
-    let kind = topic.spec.kind.attribute();
-    // Java writes nothing for plain messages; both mean the same.
-    if has.is_none() || wanted.attributes.contains_key(MESSAGE_TYPE) || kind != "NORMAL" {
-        wanted
-            .attributes
-            .insert(MESSAGE_TYPE.to_owned(), kind.to_owned());
-    }
-    let retention = topic.spec.retention.as_ref().filter(|_| has.is_none());
-    if let Some(Ok(retention)) = retention.map(retention::parse) {
-        let text = retention.to_string();
-        wanted.attributes.insert(ATTRIBUTE.to_owned(), text);
-    }
-    if let (None, Ok(Some(expiry))) = (has, lite::lite_topic_expiry(topic)) {
-        wanted.attributes.extend([expiry.attribute()]);
-    }
-    wanted
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use rmq_operator_api::TopicSpec;
-    use serde_json::json;
-
-    fn topic(spec: serde_json::Value) -> Topic {
-        let spec: TopicSpec = serde_json::from_value(spec).unwrap();
-        Topic::new("orders", spec)
-    }
-
-    #[test]
-    fn what_the_object_does_not_say_keeps_its_value() {
-        let topic = topic(json!({"cluster": "c", "writeQueues": 4, "readQueues": 8}));
-        let mut has = TopicConfig::named("orders");
-        has.topic_sys_flag = 3;
-        has.attributes.insert("x".to_owned(), "y".to_owned());
-        let wanted = wanted(&topic, Some(&has));
-        assert_eq!((wanted.write_queue_nums, wanted.read_queue_nums), (4, 8));
-        assert_eq!(wanted.topic_sys_flag, 3);
-        assert_eq!(wanted.attributes, has.attributes);
-    }
-
-    #[test]
-    fn a_new_topic_says_what_its_messages_are() {
-        let topic = topic(json!({"cluster": "c", "type": "Fifo", "permission": "ReadOnly"}));
-        let wanted = wanted(&topic, None);
-        assert_eq!(wanted.topic_name, "orders");
-        assert_eq!(wanted.attributes[MESSAGE_TYPE], "FIFO");
-        assert_eq!(wanted.perm, 4);
-    }
+    details
 }

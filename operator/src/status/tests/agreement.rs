@@ -2,7 +2,6 @@
 
 use super::lacks::told;
 use super::*;
-use crate::local::{self, Placement, PortChoice};
 use crate::model::{BrokerSeen, GroupSeen};
 use k8s_openapi::jiff;
 use rmq_admin::{
@@ -10,6 +9,7 @@ use rmq_admin::{
     MemberSight, NameServerSight, Survey,
 };
 use rmq_protocol::body::{ReplicaIdentity, ReplicasInfo};
+use rmq_up::{Placement, PortChoice};
 
 const SPEC: &str = "brokers: {groups: 2, replicasPerGroup: 2}";
 
@@ -98,12 +98,12 @@ fn status_of_up(survey: &Survey) -> RocketMQClusterStatus {
         program_version: "0.1.0".to_owned(),
     };
     let manifest = rmq_operator_api::parse_manifest(&text).unwrap();
-    let facts = local::Facts {
-        plan: &local::plan(&manifest, &placement),
+    let facts = rmq_up::Facts {
+        plan: &rmq_up::plan(&manifest, &placement),
         not_ready: &[],
         now: jiff::Timestamp::UNIX_EPOCH,
     };
-    local::cluster_status(survey, &facts, &|_| None)
+    rmq_up::cluster_status(survey, &facts, &|_| None)
 }
 
 /// Changes a healthy cluster whose pods stay ready, and returns what all tools then agree on: the

@@ -8,12 +8,12 @@ use crate::archive::url_of;
 use crate::say::say;
 use crate::up::manifest;
 use anyhow::{Context as _, bail};
-use rmq_operator::local::Record;
 use rmq_operator_api::{
     ArchiveSpec, LongDurationText, Manifest, Promotion, RestoreFromSpec, RocketMQClusterSpec,
     read_manifest, write_manifest,
 };
 use rmq_types::{Clock as _, SystemClock};
+use rmq_up::Record;
 use std::path::Path;
 
 /// In the data folder: the manifest that was taken from an archive, which later runs use without a FILE.

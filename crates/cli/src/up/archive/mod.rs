@@ -7,7 +7,7 @@ mod flags;
 use crate::admin::archive::text;
 use crate::say::say;
 use rmq_admin::{ArchiveTrouble, ArchiveView};
-use rmq_operator::local::LocalCluster;
+use rmq_up::LocalCluster;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

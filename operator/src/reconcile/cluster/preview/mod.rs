@@ -13,7 +13,7 @@ use crate::build::{GroupFacts, Kind, Object, network};
 use crate::live::declared::in_force;
 use crate::live::objects::Parts;
 use crate::model::{self, Observed, PodSeen};
-use crate::reconcile::topic::order;
+use crate::resources::topic::order;
 use crate::runtime::context::Context;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::options::OperatorOptions;

@@ -1,0 +1,185 @@
+//! A `ConsumerGroup` on the brokers.
+//!
+//! **Invariant:** offsets are never touched, and a group that exists is changed only with `managed: Full`.
+
+use super::brokers::Brokers;
+use super::outcome::Outcome;
+use super::quota::QuotaWish;
+use super::retention::{Applied, RetentionWish};
+use super::{copied, lite};
+use rmq_admin::AskError;
+use rmq_operator_api::{ConsumerGroup, ManagedMode};
+use rmq_protocol::body::SubscriptionGroupConfig;
+use rmq_types::{TopicName, system};
+
+/// Where a consumer group is after [`apply`].
+#[derive(Debug, Default)]
+pub struct Placed {
+    /// The result on each broker group.
+    pub outcome: Outcome,
+    /// The addresses of the masters that have the group.
+    pub(crate) holders: Vec<String>,
+}
+
+/// Creates or updates a consumer group on every broker group. The error says what is wrong with its spec.
+pub async fn apply(group: &ConsumerGroup, brokers: &dyn Brokers) -> Result<Placed, String> {
+    let quota = QuotaWish::of_group(group)?;
+    let dead_letters = dead_letters(group)?;
+    lite::check_binding(group)?;
+    let admin = brokers.admin();
+    let mut placed = Placed::default();
+    for master in brokers.masters() {
+        let broker = master.broker;
+        let address = match master.address {
+            Ok(address) if copied::wins(group, group.spec.managed, &broker) => {
+                let exists = Box::pin(ensure_copy_exists(group, brokers, &address)).await;
+                exists.map(|()| address)
+            }
+            other => other,
+        };
+        let address = match address {
+            Ok(address) => address,
+            Err(why) => {
+                placed.outcome.failed.push(format!("{broker}: {why}"));
+                continue;
+            }
+        };
+        let applied = async {
+            let mut is_same = at_broker(group, brokers, &address).await?;
+            if let Some(quota) = &quota {
+                is_same &= quota.apply(admin, &address, brokers.quota_tables()).await?;
+            }
+            match &dead_letters {
+                Some((topic, wish)) if is_same => wish.apply(admin, &address, topic).await,
+                _ => Ok(Applied::from(is_same)),
+            }
+        };
+        let applied = Box::pin(applied).await;
+        if applied.is_ok() {
+            placed.holders.push(address);
+        }
+        placed.outcome.record(broker, applied);
+    }
+    Ok(placed)
+}
+
+async fn ensure_copy_exists(
+    group: &ConsumerGroup,
+    brokers: &dyn Brokers,
+    address: &str,
+) -> Result<(), String> {
+    let tables = brokers.group_tables();
+    let copy = tables.recent_group(brokers.admin(), address, group.group_name());
+    match copy.await {
+        Ok(Some(_)) => Ok(()),
+        Ok(None) => Err(copied::DELETED.to_owned()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// The group's dead-letter topic and its retention, if the operator looks after that.
+pub(crate) fn dead_letters(
+    group: &ConsumerGroup,
+) -> Result<Option<(TopicName, RetentionWish)>, String> {
+    let Some(wish) = RetentionWish::of_dead_letters(group)? else {
+        return Ok(None);
+    };
+    let topic = TopicName::parse(&system::dlq_topic(group.group_name()));
+    Ok(Some((topic.map_err(|error| error.to_string())?, wish)))
+}
+
+/// Whether the broker has the group as it is written, afterwards.
+async fn at_broker(
+    group: &ConsumerGroup,
+    brokers: &dyn Brokers,
+    address: &str,
+) -> Result<bool, AskError> {
+    let admin = brokers.admin();
+    let tables = brokers.group_tables();
+    let name = group.group_name();
+    let recent = tables.recent_group(admin, address, name).await?;
+    if let Some(same) = settled(group, recent.as_ref()) {
+        return Ok(same);
+    }
+    if recent.is_none() && group.spec.managed == ManagedMode::Full {
+        let new = wanted(group, None);
+        admin.change_group_config(address, None, &new).await?;
+        tables.note(address, name.to_owned(), new);
+        return Ok(true);
+    }
+    // What was so a moment ago is too little to change anything.
+    let has = tables.current_group(admin, address, name).await?;
+    if let Some(same) = settled(group, has.as_ref()) {
+        return Ok(same);
+    }
+    let wanted = wanted(group, has.as_ref());
+    admin
+        .change_group_config(address, has.as_ref(), &wanted)
+        .await?;
+    let now = tables.current_group(admin, address, name).await?;
+    Ok(now == Some(wanted))
+}
+
+/// Whether a broker has the group as it is written; none when it is to be sent there.
+fn settled(group: &ConsumerGroup, has: Option<&SubscriptionGroupConfig>) -> Option<bool> {
+    let same = *has? == wanted(group, has);
+    (same || group.spec.managed == ManagedMode::AdoptOnly).then_some(same)
+}
+
+/// Pure: the group as it is written, over what a broker has.
+fn wanted(group: &ConsumerGroup, has: Option<&SubscriptionGroupConfig>) -> SubscriptionGroupConfig {
+    let spec = &group.spec;
+    let mut wanted = has
+        .cloned()
+        .unwrap_or_else(|| SubscriptionGroupConfig::named(group.group_name()));
+    wanted.consume_enable = spec.enabled;
+    wanted.consume_broadcast_enable = spec.broadcast;
+    wanted.consume_message_orderly = spec.orderly;
+    if spec.retry_max_times >= 0 {
+        wanted.retry_max_times = spec.retry_max_times;
+    }
+    wanted.retry_queue_nums = spec.retry_queues;
+    lite::bind(group, &mut wanted);
+    wanted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rmq_operator_api::ConsumerGroupSpec;
+    use serde_json::json;
+
+    #[test]
+    fn a_group_is_sent_where_it_is_missing_or_differs_unless_it_is_only_adopted() {
+        let of = |managed: &str| {
+            let spec = json!({"cluster": "c", "managed": managed});
+            let spec: ConsumerGroupSpec = serde_json::from_value(spec).unwrap();
+            ConsumerGroup::new("g", spec)
+        };
+        let (ours, theirs) = (of("Full"), of("AdoptOnly"));
+        let same = wanted(&ours, None);
+        let mut other = same.clone();
+        other.consume_enable = !same.consume_enable;
+        assert_eq!(settled(&ours, Some(&same)), Some(true));
+        assert_eq!(settled(&ours, Some(&other)), None);
+        assert_eq!(settled(&theirs, Some(&other)), Some(false));
+        assert_eq!((settled(&ours, None), settled(&theirs, None)), (None, None));
+    }
+
+    #[test]
+    fn what_the_object_does_not_say_keeps_its_value() {
+        let spec: ConsumerGroupSpec =
+            serde_json::from_value(json!({"cluster": "c", "orderly": true, "retryMaxTimes": -1}))
+                .unwrap();
+        let group = ConsumerGroup::new("g", spec);
+        let mut has = SubscriptionGroupConfig::named("g");
+        has.retry_max_times = 3;
+        has.consume_timeout_minute = 1;
+        let wanted = wanted(&group, Some(&has));
+        assert!(wanted.consume_message_orderly);
+        assert_eq!(
+            (wanted.retry_max_times, wanted.consume_timeout_minute),
+            (3, 1)
+        );
+    }
+}

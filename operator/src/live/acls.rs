@@ -5,7 +5,7 @@ use super::objects::Parts;
 use super::teams;
 use crate::resources::outcome::NotApplied;
 use crate::security::accounts::acl;
-use crate::teams::Declared as _;
+use crate::teams::{Declared, grants};
 use rmq_operator_api::{AccessControl, AclPolicy, ConditionReason, User};
 use rmq_protocol::body::PolicyInfo;
 
@@ -14,23 +14,28 @@ pub(crate) const TEAM_ENTRIES_MAX: usize = 500;
 
 /// The whole ACL of a user, without the objects that are being deleted.
 pub(crate) fn acl_of(username: &str, parts: Parts<'_>) -> Result<Vec<PolicyInfo>, NotApplied> {
-    let mut users = teams::named::<User>(parts, username);
-    users.truncate(1);
-    users.retain(|it| it.metadata.deletion_timestamp.is_none());
-    users.retain(|it| !it.is_guest() || teams::is_granted(it, parts.cluster));
-    let policies = objects(parts, Some(username), |it: &AclPolicy| {
-        it.metadata.deletion_timestamp.is_none()
-            && (!it.is_guest() || (teams::is_granted(it, parts.cluster) && fits(it, parts)))
+    let user = teams::manager_of::<User>(parts, username).filter(|user| counts(user, parts));
+    let policies = objects(parts, Some(username), |policy: &AclPolicy| {
+        counts(policy, parts) && (!policy.needs_grant() || fits(policy, parts))
     });
-    acl(username, &users, &policies).map_err(|why| (ConditionReason::InvalidSpec, why))
+    acl(username, user.as_slice(), &policies).map_err(|why| (ConditionReason::InvalidSpec, why))
+}
+
+fn counts(object: &impl Declared, parts: Parts<'_>) -> bool {
+    object.meta().deletion_timestamp.is_none()
+        && (!object.needs_grant() || grants::is_granted(object, parts.cluster))
 }
 
 /// Whether a policy and the older ones of its namespace for the same user keep to [`TEAM_ENTRIES_MAX`].
 pub(crate) fn fits(policy: &AclPolicy, parts: Parts<'_>) -> bool {
-    let counts = |it: &AclPolicy| it.origin() == policy.origin() && rank(it) <= rank(policy);
-    let all = objects(parts, Some(policy.stored_name()), counts);
-    let all = all.iter().flat_map(|it| &it.spec.permissions);
-    let entries: usize = all.map(|it| it.topics.len() + it.groups.len()).sum();
+    let precedes = |other: &AclPolicy| {
+        other.own_namespace() == policy.own_namespace() && rank(other) <= rank(policy)
+    };
+    let entries: usize = objects(parts, Some(policy.stored_name()), precedes)
+        .iter()
+        .flat_map(|other| &other.spec.permissions)
+        .map(|permission| permission.topics.len() + permission.groups.len())
+        .sum();
     entries <= TEAM_ENTRIES_MAX
 }
 

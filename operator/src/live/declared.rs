@@ -79,15 +79,21 @@ impl Stored for AclPolicy {
 
 /// Of the objects with one name, the lowest manages it.
 pub(crate) fn rank<K: Declared>(object: &K) -> (bool, Option<Time>, Option<String>) {
-    (object.is_guest(), object.creation_timestamp(), object.uid())
+    (
+        object.needs_grant(),
+        object.creation_timestamp(),
+        object.uid(),
+    )
 }
 
 /// The cluster owner's `selected` objects, without those that are being deleted or have lost a name conflict.
 pub(crate) fn in_force<K: Stored>(parts: Parts<'_>, selected: impl Fn(&K) -> bool) -> Vec<K> {
-    let mut all = objects(parts, None, |it: &K| !it.is_guest());
+    let mut all = objects(parts, None, |object: &K| !object.needs_grant());
     let mut names = HashSet::new();
-    all.retain(|it| K::KIND == Kind::AclPolicy || names.insert(it.stored_name().to_owned()));
-    all.retain(|it| it.meta().deletion_timestamp.is_none() && selected(it));
+    all.retain(|object| {
+        K::KIND == Kind::AclPolicy || names.insert(object.stored_name().to_owned())
+    });
+    all.retain(|object| object.meta().deletion_timestamp.is_none() && selected(object));
     all
 }
 
@@ -100,8 +106,8 @@ pub(crate) fn objects<K: Stored>(
     let mut key = vec![parts.namespace(), parts.build().names().cluster()];
     key.extend(name);
     let all = K::store(&parts.context.stores).under(&key);
-    let all = all.iter().filter_map(|it| it.0.as_ref().ok());
-    let mut all: Vec<K> = all.filter(|it| selected(it)).cloned().collect();
+    let all = all.iter().filter_map(|object| object.0.as_ref().ok());
+    let mut all: Vec<K> = all.filter(|object| selected(object)).cloned().collect();
     all.sort_by_cached_key(rank);
     all
 }

@@ -60,17 +60,27 @@ pub(crate) fn master_address(parts: Parts<'_>, index: i32) -> Result<String, Str
     broker_address(&*parts.pod(&pod)?).map_err(|reason| format!("pod {pod}: {reason}"))
 }
 
-/// Sends a request about users to the master of every group that clients may still use, or will after its cut-over.
+/// The master of every group that clients may still use, or will after its cut-over.
+pub(crate) fn every_master(parts: Parts<'_>) -> Vec<Master> {
+    let mut indexes = undrained(parts);
+    indexes.extend(0..parts.cluster.spec.brokers.groups);
+    let master = |index| Master {
+        index,
+        broker: parts.build().names().broker_name(index),
+        address: master_address(parts, index),
+    };
+    indexes.into_iter().map(master).collect()
+}
+
+/// Sends a request about users to [`every_master`].
 pub(crate) async fn on_every_master<F>(parts: Parts<'_>, request: impl Fn(String) -> F) -> Outcome
 where
     F: Future<Output = Result<(), AskError>>,
 {
-    let mut all = undrained(parts);
-    all.extend(0..parts.cluster.spec.brokers.groups);
     let mut outcome = Outcome::default();
-    for index in all {
-        let broker = parts.build().names().broker_name(index);
-        match master_address(parts, index) {
+    for master in every_master(parts) {
+        let broker = master.broker;
+        match master.address {
             Ok(address) => outcome.record(broker, Box::pin(request(address)).await.map(|()| true)),
             Err(why) => outcome.failed.push(format!("{broker}: {why}")),
         }

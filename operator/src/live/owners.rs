@@ -4,7 +4,7 @@
 
 use super::declared::{Stored, in_force};
 use super::objects::Parts;
-use super::teams::guests;
+use super::teams::granted_objects;
 use crate::build::owners::{ObjectNames, OwnersFile};
 use kube::ResourceExt as _;
 use rmq_operator_api::{ConsumerGroup, Topic, User};
@@ -20,11 +20,13 @@ pub(crate) fn collect(parts: Parts<'_>) -> OwnersFile {
 }
 
 fn of_kind<K: Stored>(parts: Parts<'_>) -> ObjectNames {
-    let entry = |it: &K, title: String| (it.stored_name().to_owned(), title);
-    // The last entry for a name stays.
-    let of_teams = guests::<K>(parts, |_| true).into_iter().rev();
-    let own = in_force::<K>(parts, |_| true).into_iter();
-    (of_teams.map(|it| entry(&it, format!("{}/{}", it.origin(), it.name_any()))))
-        .chain(own.map(|it| entry(&it, it.name_any())))
-        .collect()
+    let mut names = ObjectNames::new();
+    for object in granted_objects::<K>(parts, |_| true) {
+        let title = format!("{}/{}", object.own_namespace(), object.name_any());
+        names.insert(object.stored_name().to_owned(), title);
+    }
+    for object in in_force::<K>(parts, |_| true) {
+        names.insert(object.stored_name().to_owned(), object.name_any());
+    }
+    names
 }

@@ -1,155 +1,101 @@
-//! Teams' grants on Kubernetes: their objects, their ledger, their status and their withdrawal.
-//!
-//! **Invariant:** a grant is in force only while both the spec and the status have it. It leaves the status only
-//! when its users are disabled on every group, so a withdrawal depends on no object of the team.
+//! The teams of a running cluster: their objects, their usage and their users.
 
 use super::acls::ensure_access_control;
 use super::declared::{Stored, in_force, objects, rank};
-use super::masters::on_every_master;
+use super::masters::{every_master, on_every_master};
 use super::objects::Parts;
-use crate::resources::outcome::{NotApplied, Outcome};
-use crate::resources::user::{disable_at, unless_unsupported};
+use crate::resources::outcome::Outcome;
+use crate::resources::user::disable_at;
 use crate::runtime::context::key;
-use crate::teams::inventory::{Books, TeamTables};
-use crate::teams::{Declared, grant_of, ledger, warning};
-use rmq_operator_api::ConditionReason::{NotGranted, Unreachable};
-use rmq_operator_api::{RocketMQCluster, TeamGrant, TeamStatus, User, team_problems};
-use rmq_protocol::body::QuotaKind;
-use std::collections::HashMap;
-use std::{sync::Arc, time::Duration};
-use tokio::sync::{Mutex, OwnedMutexGuard};
-use tokio::time::Instant;
+use crate::teams::inventory::Inventory;
+use crate::teams::{AdmissionError, Declared, grants};
+use rmq_operator_api::{TeamStatus, User, team_problems};
+use std::sync::Arc;
+use tokio::sync::OwnedMutexGuard;
 
-/// The books, with a recent reading of the masters.
-pub(crate) async fn books(parts: Parts<'_>) -> OwnedMutexGuard<Books> {
-    let all = &parts.context.teams;
-    let books = Arc::clone(all.lock().entry(key(parts.cluster)).or_default());
-    let mut it = books.lock_owned().await;
-    for grant in &parts.cluster.spec.teams {
-        if it.prefixes.insert(grant.prefix.clone()) {
-            it.tables.clear();
-            it.due = None;
-            it.was_ever_read = false;
-        }
+/// Locks the cluster's inventory, and refreshes it if it is stale.
+pub(crate) async fn inventory(parts: Parts<'_>) -> OwnedMutexGuard<Inventory> {
+    let by_cluster = &parts.context.teams;
+    let shared = Arc::clone(by_cluster.lock().entry(key(parts.cluster)).or_default());
+    let mut inventory = shared.lock_owned().await;
+    inventory.track(&parts.cluster.spec.teams);
+    if inventory.is_stale() {
+        let admin = parts.identified_admin().await;
+        let has_users = ensure_access_control(parts).is_ok();
+        Box::pin(inventory.refresh(&admin, every_master(parts), has_users)).await;
     }
-    if it.due.is_some_and(|due| Instant::now() < due) {
-        return it;
-    }
-    let (admin, found) = (&parts.identified_admin().await, &Mutex::new(Vec::new()));
-    let supers = &Mutex::new(Vec::new());
-    let tables = &Mutex::new(HashMap::new());
-    let before = &*it;
-    let read = |master: String| async move {
-        let mut found = found.lock().await;
-        let mut known = before.tables.get(&master).cloned().unwrap_or_default();
-        known.refresh(admin, &master, &before.prefixes).await?;
-        tables.lock().await.insert(master.clone(), known);
-        if ensure_access_control(parts).is_ok() {
-            let mut quotas = unless_unsupported(admin.quotas_at(&master).await)?;
-            for user in admin.users_at(&master).await? {
-                if user.user_type.as_deref() == Some("Super") {
-                    supers.lock().await.push(user.username.clone());
-                }
-                let quota = quotas.remove(&(QuotaKind::User, user.username.clone()));
-                found.push((user.username, ledger::of_user(quota.unwrap_or_default())));
-            }
-        }
-        Ok(())
-    };
-    let outcome = on_every_master(parts, read).await;
-    let (found, is_complete) = (found.lock().await.split_off(0), outcome.failed.is_empty());
-    let tables = std::mem::take(&mut *tables.lock().await);
-    it.ledger.read(
-        tables.values().flat_map(TeamTables::amounts).chain(found),
-        is_complete,
-    );
-    it.tables = tables;
-    it.supers.retain(|_| outcome.applied.is_empty());
-    it.supers.append(&mut *supers.lock().await);
-    it.was_ever_read |= !outcome.applied.is_empty();
-    it.due = Some(Instant::now() + Duration::from_secs(if is_complete { 30 } else { 5 }));
-    it.failure = (outcome.into_complete().err()).map(|it| format!("no figures from {it:.200}"));
-    it
+    inventory
 }
 
-/// The grant in force for the namespace `name`.
-pub(crate) fn grant<'a>(of: &'a RocketMQCluster, name: &str) -> Result<&'a TeamGrant, NotApplied> {
-    let grant = grant_of(&of.spec.teams, name).map_err(|why| (NotGranted, why))?;
-    let mut accepted = of.status.iter().flat_map(|it| &it.teams);
-    if accepted.any(|it| it.prefix == grant.prefix && it.namespaces.iter().any(|it| it == name)) {
-        return Ok(grant);
-    }
-    let why = "the grant is not in force yet: ask the cluster's owner to check its status";
-    Err((NotGranted, why.to_owned()))
-}
-
-/// Whether a team's object keeps to a grant in force, its ceilings apart.
-pub(crate) fn is_granted(object: &impl Declared, cluster: &RocketMQCluster) -> bool {
-    grant(cluster, object.origin()).is_ok_and(|it| object.confined(it).is_ok())
-}
-
-/// An object as it is to be applied.
-pub(crate) async fn admit<K: Declared>(object: &K, parts: Parts<'_>) -> Result<K, NotApplied> {
-    if !object.is_guest() {
+/// An object as it is to be applied. Those of the cluster's owner pass unchanged.
+pub(crate) async fn admit<K: Declared>(object: &K, parts: Parts<'_>) -> Result<K, AdmissionError> {
+    if !object.needs_grant() {
         return Ok(object.clone());
     }
-    let grant = grant(parts.cluster, object.origin())?;
-    let mut books = Box::pin(books(parts)).await;
-    if !books.was_ever_read {
-        return Err((Unreachable, books.failure.clone().unwrap_or_default()));
-    }
-    if K::kind(&()) == "User" && books.supers.iter().any(|it| it == object.stored_name()) {
-        return Err((NotGranted, "a Super user has this name: rename it".into()));
-    }
-    (books.ledger.admit(grant, object)).map_err(|why| (NotGranted, why))
+    let grant = grants::in_force(parts.cluster, object.own_namespace())?;
+    inventory(parts).await.admit(grant, object)
 }
 
 /// The teams' `selected` objects that are granted, manage their names and are not being deleted, the oldest first.
-pub(crate) fn guests<K: Stored>(parts: Parts<'_>, selected: impl Fn(&K) -> bool) -> Vec<K> {
-    let mut all = objects(parts, None, |it: &K| it.is_guest() && selected(it));
-    all.retain(|it| it.meta().deletion_timestamp.is_none() && is_granted(it, parts.cluster));
-    all.retain(|it| named::<K>(parts, it.stored_name()).first().map(rank) == Some(rank(it)));
-    all
+pub(crate) fn granted_objects<K: Stored>(
+    parts: Parts<'_>,
+    selected: impl Fn(&K) -> bool,
+) -> Vec<K> {
+    let manages_name = |object: &K| {
+        manager_of::<K>(parts, object.stored_name())
+            .is_some_and(|manager| rank(&manager) == rank(object))
+    };
+    objects(parts, None, |object: &K| {
+        object.needs_grant()
+            && selected(object)
+            && object.meta().deletion_timestamp.is_none()
+            && grants::is_granted(object, parts.cluster)
+            && manages_name(object)
+    })
 }
 
-/// The objects with this name in the namespaces of the cluster and of the name's team. The first manages it.
-pub(crate) fn named<K: Stored>(parts: Parts<'_>, name: &str) -> Vec<K> {
-    objects(parts, Some(name), |it: &K| may_name(it, parts.cluster))
+/// The object that manages `name` on the brokers.
+pub(crate) fn manager_of<K: Stored>(parts: Parts<'_>, name: &str) -> Option<K> {
+    let competes = |object: &K| grants::may_name(object, parts.cluster);
+    objects(parts, Some(name), competes).into_iter().next()
 }
 
-/// Whether an object lies in the namespace of the cluster, or in one of its name's team.
-pub(crate) fn may_name(object: &impl Declared, cluster: &RocketMQCluster) -> bool {
-    let (name, origin) = (object.stored_name(), object.origin());
-    let teams = cluster.status.iter().flat_map(|it| &it.teams);
-    let mut teams = teams.filter(|it| name.starts_with(&it.prefix));
-    !object.is_guest() || teams.any(|it| it.namespaces.iter().any(|it| it == origin))
+/// The status of each grant in the spec.
+pub(crate) async fn statuses(parts: Parts<'_>) -> Vec<TeamStatus> {
+    let options = &parts.context.options;
+    let mut statuses = Vec::new();
+    for grant in &parts.cluster.spec.teams {
+        let inventory = inventory(parts).await;
+        let message = grant
+            .namespaces
+            .iter()
+            .find(|namespace| !options.serves(parts.namespace(), namespace))
+            .map(|namespace| format!("cannot see {namespace}: add it to the chart's watch.teams"))
+            .or_else(|| inventory.failure().cloned())
+            .or_else(|| grants::warning(parts.cluster));
+        statuses.push(TeamStatus {
+            prefix: grant.prefix.clone(),
+            namespaces: grant.namespaces.clone(),
+            used: inventory.used(grant),
+            message,
+        });
+    }
+    statuses
 }
 
 /// Brings `status.teams` up to date: accepts new grants, and disables the users of withdrawn ones.
 pub(crate) async fn align(parts: Parts<'_>, teams: &mut Vec<TeamStatus>) {
-    let (cluster, options) = (parts.cluster, &parts.context.options);
+    let cluster = parts.cluster;
     if cluster.is_paused() || !team_problems(cluster).is_empty() {
         return;
     }
-    let mut withdrawn = std::mem::take(teams);
+    let mut withdrawn = std::mem::replace(teams, statuses(parts).await);
     for grant in &cluster.spec.teams {
-        let books = Box::pin(books(parts)).await;
-        let is_unseen = |it: &&String| !options.serves(parts.namespace(), it);
-        let unseen = grant.namespaces.iter().find(is_unseen);
-        let unseen = unseen.map(|it| format!("cannot see {it}: add it to the chart's watch.teams"));
-        teams.push(TeamStatus {
-            prefix: grant.prefix.clone(),
-            namespaces: grant.namespaces.clone(),
-            used: books.ledger.used(grant),
-            message: unseen
-                .or_else(|| books.failure.clone())
-                .or(warning(cluster)),
-        });
-        let stays = |name: &String| grant.namespaces.contains(name);
-        withdrawn.retain(|it| it.prefix != grant.prefix || !it.namespaces.iter().all(stays));
+        let stays = |namespace: &String| grant.namespaces.contains(namespace);
+        withdrawn.retain(|team| team.prefix != grant.prefix || !team.namespaces.iter().all(stays));
     }
     for mut team in withdrawn {
-        let outcome = Box::pin(withdraw(parts, &team.prefix)).await;
+        let outcome = Box::pin(disable_team(parts, &team.prefix)).await;
         if let Err(why) = outcome.into_complete() {
             team.message = Some(format!("withdrawn, but still enabled on {why:.200}"));
             teams.push(team);
@@ -157,14 +103,17 @@ pub(crate) async fn align(parts: Parts<'_>, teams: &mut Vec<TeamStatus>) {
     }
 }
 
-async fn withdraw(parts: Parts<'_>, prefix: &str) -> Outcome {
-    let selected = |user: &User| user.username().starts_with(prefix);
-    let spared = &[in_force(parts, selected), guests(parts, selected)].concat();
-    let is_spared = |name: &str| spared.iter().any(|it| it.username() == name);
-    disable_all(parts, &|name| name.starts_with(prefix) && !is_spared(name)).await
+/// Disables the users under a prefix, except those that the cluster's owner or a remaining grant declares.
+async fn disable_team(parts: Parts<'_>, prefix: &str) -> Outcome {
+    let has_prefix = |user: &User| user.username().starts_with(prefix);
+    let mut spared = in_force(parts, has_prefix);
+    spared.extend(granted_objects(parts, has_prefix));
+    let is_spared = |name: &str| spared.iter().any(|user| user.username() == name);
+    disable_users(parts, &|name| name.starts_with(prefix) && !is_spared(name)).await
 }
 
-pub(crate) async fn disable_all(parts: Parts<'_>, is_meant: &impl Fn(&str) -> bool) -> Outcome {
+/// Disables the `selected` users on every master. Super users are never disabled.
+pub(crate) async fn disable_users(parts: Parts<'_>, selected: &impl Fn(&str) -> bool) -> Outcome {
     let admin = &parts.identified_admin().await;
-    on_every_master(parts, |master| disable_at(admin, master, is_meant)).await
+    on_every_master(parts, |master| disable_at(admin, master, selected)).await
 }

@@ -2,7 +2,7 @@
 
 use super::declared::objects;
 use super::objects::Parts;
-use super::teams::guests;
+use super::teams::granted_objects;
 use crate::runtime::context::Context;
 use crate::teams::Declared as _;
 use kube::ResourceExt as _;
@@ -24,7 +24,9 @@ pub(crate) fn homeless(context: &Context, cluster: &RocketMQCluster, index: i32)
     }
     let mut names = of_placed(context, cluster, |topic| {
         let groups = &topic.spec.groups;
-        let team = topic.is_guest().then(|| format!(" in {}", topic.origin()));
+        let team = topic
+            .needs_grant()
+            .then(|| format!(" in {}", topic.own_namespace()));
         let title = topic.name_any() + &team.unwrap_or_default();
         (groups.contains(&index) && groups.iter().all(goes)).then_some(title)
     });
@@ -36,12 +38,13 @@ fn of_placed(
     cluster: &RocketMQCluster,
     name: impl Fn(&Topic) -> Option<String>,
 ) -> BTreeSet<String> {
-    let (parts, is_placed) = (Parts { context, cluster }, |it: &Topic| {
-        !it.spec.groups.is_empty()
+    let parts = Parts { context, cluster };
+    let is_placed = |topic: &Topic| !topic.spec.groups.is_empty();
+    let own = objects(parts, None, |topic: &Topic| {
+        !topic.needs_grant() && is_placed(topic)
     });
-    let own = objects(parts, None, |it: &Topic| !it.is_guest() && is_placed(it));
     own.iter()
-        .chain(&guests(parts, is_placed))
+        .chain(&granted_objects(parts, is_placed))
         .filter_map(name)
         .collect()
 }

@@ -10,8 +10,8 @@ use crate::live::teams;
 use crate::resources::outcome::{NotApplied, Outcome};
 use crate::resources::user::unless_unsupported;
 use crate::runtime::context::{Context, ReconcileError};
-use crate::teams::{Declared as _, stem};
-use rmq_operator_api::{AclPolicy, AclPolicyStatus, ConditionReason, User};
+use crate::teams::{AdmissionError, Declared as _, grants, stem};
+use rmq_operator_api::{AclPolicy, AclPolicyStatus, User};
 use rmq_protocol::body::PolicyEntryInfo;
 use rmq_types::ClusterName;
 
@@ -30,7 +30,7 @@ impl BrokerResource for AclPolicy {
 
     async fn apply(&self, (): &(), target: &Target<'_>) -> Result<(Outcome, ()), NotApplied> {
         ensure_access_control(target.parts())?;
-        if self.is_guest() || refused_team(&self.spec.user, target.parts()).is_some() {
+        if self.needs_grant() || refused_team(&self.spec.user, target.parts()).is_some() {
             return Ok((Box::pin(replace_part(self, target)).await?, ()));
         }
         let acl = &acl_of(&self.spec.user, target.parts())?;
@@ -49,7 +49,7 @@ impl BrokerResource for AclPolicy {
         _: ClusterName,
         target: &Target<'_>,
     ) -> Result<Vec<String>, String> {
-        if self.is_guest() || refused_team(&self.spec.user, target.parts()).is_some() {
+        if self.needs_grant() || refused_team(&self.spec.user, target.parts()).is_some() {
             let outcome = Box::pin(replace_part(self, target)).await;
             return outcome.map_err(|(_, why)| why)?.into_complete();
         }
@@ -86,34 +86,45 @@ impl BrokerResource for AclPolicy {
 }
 
 /// The prefix of the team whose `User` of this name is outside its grant.
-fn refused_team<'a>(username: &str, parts: Parts<'a>) -> Option<&'a String> {
-    let users = teams::named::<User>(parts, username);
-    let grant = teams::grant(parts.cluster, users.first()?.origin()).ok()?;
-    users[0].confined(grant).is_err().then_some(&grant.prefix)
+fn refused_team<'a>(username: &str, parts: Parts<'a>) -> Option<&'a str> {
+    let user = teams::manager_of::<User>(parts, username)?;
+    let grant = grants::in_force(parts.cluster, user.own_namespace()).ok()?;
+    user.confined(grant)
+        .is_err()
+        .then_some(grant.prefix.as_str())
+}
+
+fn is_under(entry: &PolicyEntryInfo, prefix: &str) -> bool {
+    let resource = entry.resource.split_once(':');
+    resource.is_some_and(|(_, name)| stem(name).starts_with(prefix))
+}
+
+/// Whether the team with this prefix may give the entry to its own users.
+fn is_grantable(entry: &PolicyEntryInfo, prefix: &str) -> bool {
+    let is_harmless = |action: &String| matches!(action.as_str(), "Pub" | "Sub" | "Get" | "List");
+    is_under(entry, prefix) && (entry.decision == "Deny" || entry.actions.iter().all(is_harmless))
 }
 
 /// A team replaces only the entries under its prefix, because the user may be anybody's. A refused `User` keeps
 /// those that it can have given itself, and no others.
 async fn replace_part(policy: &AclPolicy, target: &Target<'_>) -> Result<Outcome, NotApplied> {
-    let (parts, admin, user) = (target.parts(), &target.admin, &policy.spec.user);
+    let parts = target.parts();
+    let admin = &target.admin;
+    let user = &policy.spec.user;
     let is_deleted = policy.metadata.deletion_timestamp.is_some();
-    if policy.is_guest() && !is_deleted && !fits(policy, parts) {
-        let why = format!("policies may give one user {TEAM_ENTRIES_MAX} names: use a final *");
-        return Err((ConditionReason::NotGranted, why));
+    if policy.needs_grant() && !is_deleted && !fits(policy, parts) {
+        let limit = TEAM_ENTRIES_MAX;
+        return Err(AdmissionError::TooManyEntries { limit }.into());
     }
-    let is_under = |entry: &PolicyEntryInfo, prefix: &String| {
-        (entry.resource.split_once(':')).is_some_and(|(_, name)| stem(name).starts_with(prefix))
-    };
-    let team = teams::grant(parts.cluster, policy.origin()).ok();
-    let is_ours = |entry: &PolicyEntryInfo| team.is_none_or(|it| is_under(entry, &it.prefix));
+    let grant = grants::in_force(parts.cluster, policy.own_namespace()).ok();
+    let is_ours =
+        |entry: &PolicyEntryInfo| grant.is_none_or(|grant| is_under(entry, &grant.prefix));
     let refused = refused_team(user, parts);
     let stays = &|entry: &PolicyEntryInfo| {
-        let is_plain = |it: &String| matches!(it.as_str(), "Pub" | "Sub" | "Get" | "List");
-        let is_plain = entry.decision == "Deny" || entry.actions.iter().all(is_plain);
-        !is_ours(entry) || (is_plain && refused.is_some_and(|it| is_under(entry, it)))
+        !is_ours(entry) || refused.is_some_and(|prefix| is_grantable(entry, prefix))
     };
-    let edit = Box::pin(teams::books(parts)).await.acl_edit.clone();
-    let _alone = edit.lock().await;
+    let lock = teams::inventory(parts).await.acl_lock();
+    let _editing = lock.lock().await;
     let mut part = acl_of(user, parts)?.pop().unwrap_or_default();
     part.entries.retain(is_ours);
     let part = &part;
@@ -122,11 +133,11 @@ async fn replace_part(policy: &AclPolicy, target: &Target<'_>) -> Result<Outcome
             return Ok(());
         }
         let mut acl = admin.acl_at(&master, user).await?;
-        for it in &mut acl {
-            it.entries.retain(stays);
+        for stored in &mut acl {
+            stored.entries.retain(stays);
         }
         acl.push(part.clone());
-        acl.retain(|it| !it.entries.is_empty());
+        acl.retain(|stored| !stored.entries.is_empty());
         admin.replace_acl_at(&master, user, &acl).await
     };
     Ok(on_every_master(parts, replace).await)

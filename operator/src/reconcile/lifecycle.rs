@@ -14,11 +14,12 @@ use crate::resources::outcome::{NotApplied, Outcome, invalid};
 use crate::resources::quota::QuotaTables;
 use crate::runtime::context::{Context, ReconcileError};
 use crate::runtime::control::{Again, Reconcile};
+use crate::teams::grants;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 use rmq_admin::AdminClient;
 use rmq_operator_api::keys::FINALIZER_BROKER_OBJECT;
-use rmq_operator_api::{ConditionReason, RocketMQCluster, TeamGrant};
+use rmq_operator_api::{ConditionReason, RocketMQCluster};
 use rmq_types::ClusterName;
 
 /// A cluster whose brokers may be written.
@@ -126,25 +127,27 @@ pub(crate) trait BrokerResource: Stored {
 
 impl<K: BrokerResource> Reconcile for K {
     async fn reconcile(&self, context: &Context) -> Result<Again, ReconcileError> {
-        let (home, origin, clusters) = (self.home(), self.origin(), &context.stores.clusters);
-        if context.namespace.as_ref().is_some_and(|it| it != home) {
+        let cluster_namespace = self.cluster_namespace();
+        let namespace = self.own_namespace();
+        let scope = context.namespace.as_deref();
+        if scope.is_some_and(|scope| scope != cluster_namespace) {
             // Another scope or another operator may serve it, so no status is overwritten.
-            if context.options.serves(home, origin) || !self.conditions().is_empty() {
+            if context.options.serves(cluster_namespace, namespace) || !self.conditions().is_empty()
+            {
                 return Ok(context.succeeded(self, None));
             }
-            let why = format!("check spec.clusterNamespace, and that watch.teams has {origin}");
+            let why = format!("check spec.clusterNamespace, and that watch.teams has {namespace}");
             return report(self, context, Err((ConditionReason::ClusterNotFound, why))).await;
         }
-        let cluster = clusters.named(home, self.cluster_ref().0);
-        let cluster = cluster.as_ref().and_then(|it| it.0.as_ref().ok());
+        let clusters = &context.stores.clusters;
+        let cached = clusters.named(cluster_namespace, self.cluster_name());
+        let cluster = cached.as_ref().and_then(|cached| cached.0.as_ref().ok());
         let parts = cluster.map(|cluster| Parts { context, cluster });
-        let is_policy = K::KIND == Kind::AclPolicy;
-        let covers = |it: &TeamGrant| is_policy || self.stored_name().starts_with(&it.prefix);
-        let owns = || cluster.is_some_and(|it| teams::grant(it, origin).is_ok_and(covers));
-        let deletes = self.deletes() && (!self.is_guest() || owns());
+        let owns = || cluster.is_some_and(|cluster| team_owns_name(self, cluster));
+        let deletes = self.deletes() && (!self.needs_grant() || owns());
         // A team's object that was never admitted has nothing to delete.
         let is_held = self.finalizers().contains(&FINALIZER_BROKER_OBJECT.into());
-        let was_admitted = is_held || !self.is_guest();
+        let was_admitted = is_held || !self.needs_grant();
         let hold = |held| context.set_finalizer(K::KIND, self, (FINALIZER_BROKER_OBJECT, held));
         if self.meta().deletion_timestamp.is_none() {
             let admitted = Box::pin(admit(self, parts)).await;
@@ -170,20 +173,35 @@ impl<K: BrokerResource> Reconcile for K {
     }
 }
 
+/// Whether a grant in force covers the object's name. A policy may name the user of any team.
+fn team_owns_name<K: BrokerResource>(object: &K, cluster: &RocketMQCluster) -> bool {
+    grants::in_force(cluster, object.own_namespace()).is_ok_and(|grant| {
+        K::KIND == Kind::AclPolicy || object.stored_name().starts_with(&grant.prefix)
+    })
+}
+
 /// The object as it may be applied, and where.
 async fn admit<'a, K: BrokerResource>(
     object: &K,
     parts: Option<Parts<'a>>,
 ) -> Result<(Box<K>, K::Name, Target<'a>), NotApplied> {
     let Some(parts) = parts else {
-        let text = format!("RocketMQCluster {} does not exist", object.cluster_ref().0);
+        let text = format!("RocketMQCluster {} does not exist", object.cluster_name());
         return Err((ConditionReason::ClusterNotFound, text));
     };
     let others = namesakes(object, parts);
-    let may_know = || !object.is_guest() || teams::is_granted(object, parts.cluster);
-    if let Some(other) = (others.first()).filter(|it| may_know() && rank(*it) < rank(object)) {
-        let (kind, noun, origin, other) = (K::KIND, K::NOUN, other.origin(), other.name_any());
-        let text = format!("the {kind} {other} in {origin} already manages the same {noun}");
+    let may_know = || !object.needs_grant() || grants::is_granted(object, parts.cluster);
+    if let Some(other) = others.first()
+        && rank(other) < rank(object)
+        && may_know()
+    {
+        let text = format!(
+            "the {} {} in {} already manages the same {}",
+            K::KIND,
+            other.name_any(),
+            other.own_namespace(),
+            K::NOUN
+        );
         return Err((ConditionReason::NameConflict, text));
     }
     let name = K::parse_name(object.stored_name()).map_err(invalid)?;
@@ -241,7 +259,9 @@ async fn report<K: BrokerResource>(
 
 /// The other objects that have the same name on the same cluster. Policies add up, so they have none.
 fn namesakes<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Vec<K> {
-    objects(parts, Some(object.stored_name()), |it: &K| {
-        K::KIND != Kind::AclPolicy && it.uid() != object.uid() && teams::may_name(it, parts.cluster)
+    objects(parts, Some(object.stored_name()), |other: &K| {
+        K::KIND != Kind::AclPolicy
+            && other.uid() != object.uid()
+            && grants::may_name(other, parts.cluster)
     })
 }

@@ -18,7 +18,7 @@ use crate::security::accounts::user_info;
 use crate::security::certificates::Files;
 use crate::security::files::CA_CERT;
 use crate::security::passwords::{Passwords, is_admin};
-use crate::teams::Declared as _;
+use crate::teams::{Declared as _, grants};
 use kube::{Resource as _, ResourceExt as _};
 use rmq_operator_api::keys::ANNOTATION_ROTATE_PASSWORD;
 use rmq_operator_api::{
@@ -34,7 +34,7 @@ impl BrokerResource for User {
 
     fn deletes(&self) -> bool {
         // A team's user is refused with `Retain`.
-        self.is_guest() || self.spec.deletion_policy == ObjectDeletionPolicy::Delete
+        self.needs_grant() || self.spec.deletion_policy == ObjectDeletionPolicy::Delete
     }
 
     fn parse_name(name: &str) -> Result<String, String> {
@@ -102,11 +102,11 @@ impl BrokerResource for User {
     /// A mistake must not keep a user from being disabled, or its clients from trusting a new CA. The reconcile is
     /// repeated, and so is this.
     async fn when_refused(&self, parts: Parts<'_>) {
-        let is_first = teams::named::<Self>(parts, self.username()).first() == Some(self);
+        let is_first = teams::manager_of::<Self>(parts, self.username()).as_ref() == Some(self);
         if !self.spec.enabled && is_first {
-            let _ = teams::disable_all(parts, &|name| name == self.username()).await;
+            let _ = teams::disable_users(parts, &|name| name == self.username()).await;
         }
-        let secret = StoredSecret::read_in(parts, self.origin(), self.secret_name()).await;
+        let secret = StoredSecret::read_in(parts, self.own_namespace(), self.secret_name()).await;
         if let Some(mut secret) = secret.ok().filter(StoredSecret::exists)
             && let Ok(connection) = Box::pin(connection(self, parts)).await
         {
@@ -123,7 +123,7 @@ impl BrokerResource for User {
         target: &Target<'_>,
     ) -> Result<Vec<String>, String> {
         let delete = |master: String| async move {
-            if self.is_guest() && teams::books(target.parts()).await.supers.contains(name) {
+            if self.needs_grant() && teams::inventory(target.parts()).await.is_super_user(name) {
                 return Ok(());
             }
             unless_unsupported(target.admin.delete_user_at(&master, name).await)
@@ -161,9 +161,9 @@ impl BrokerResource for User {
 /// Reads the cluster again, because a withdrawal may have overtaken this reconcile.
 fn is_still_granted(user: &User, context: &Context) -> bool {
     let clusters = &context.stores.clusters;
-    let latest = clusters.named(user.home(), &user.spec.cluster);
+    let latest = clusters.named(user.cluster_namespace(), &user.spec.cluster);
     let latest = latest.as_ref().and_then(|cached| cached.0.as_ref().ok());
-    !user.is_guest() || latest.is_none_or(|cluster| teams::is_granted(user, cluster))
+    !user.needs_grant() || latest.is_none_or(|cluster| grants::is_granted(user, cluster))
 }
 
 /// A user's Secret and its contents.
@@ -177,7 +177,7 @@ struct Credentials<'a> {
 
 impl<'a> Credentials<'a> {
     async fn provide(user: &User, parts: Parts<'a>) -> Result<Self, SecretError> {
-        let secret = StoredSecret::read_in(parts, user.origin(), user.secret_name()).await?;
+        let secret = StoredSecret::read_in(parts, user.own_namespace(), user.secret_name()).await?;
         let rotation = user.annotations().get(ANNOTATION_ROTATE_PASSWORD);
         let (passwords, unreadable) = match (
             given_password(user, parts).await,
@@ -235,7 +235,7 @@ async fn given_password(user: &User, parts: Parts<'_>) -> Result<Option<String>,
         return Ok(None);
     };
     let (secret, key) = (
-        StoredSecret::read_in(parts, user.origin(), reference.name.clone()).await?,
+        StoredSecret::read_in(parts, user.own_namespace(), reference.name.clone()).await?,
         &reference.key,
     );
     let text = secret.files().remove(key);

@@ -16,7 +16,7 @@ use crate::apply::{Applied, ApplyError, Class, StatusWriter, Writer};
 use crate::build::{Kind, Object};
 use crate::resources::group_tables::GroupTables;
 use crate::resources::quota::QuotaTables;
-use crate::teams::inventory::Books;
+use crate::teams::inventory::Inventory;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Api, Client, Resource, ResourceExt};
 use parking_lot::Mutex;
@@ -52,7 +52,7 @@ pub(crate) struct Context {
     pub(crate) figures: Figures,
     /// The namespace of this scope's clusters; none for all.
     pub(crate) namespace: Option<String>,
-    pub(crate) teams: Mutex<HashMap<String, Arc<tokio::sync::Mutex<Books>>>>,
+    pub(crate) teams: Mutex<HashMap<String, Arc<tokio::sync::Mutex<Inventory>>>>,
     pub(crate) readers: memory::LastReaders,
     pub(crate) tables: Mutex<HashMap<String, memory::Hashes>>,
     pub(crate) refused_addresses: Refusals,

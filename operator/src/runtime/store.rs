@@ -144,7 +144,7 @@ impl<K: Cached> Deref for Store<K> {
 /// What the store of a [`Declared`] kind must be indexed by: users put no cluster label on their objects.
 pub(crate) fn by_spec<K: Declared>(object: &Guarded<K>) -> Option<[&str; 3]> {
     let it = object.0.as_ref().ok()?;
-    Some([it.home(), it.cluster_ref().0, it.stored_name()])
+    Some([it.cluster_namespace(), it.cluster_name(), it.stored_name()])
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
 //! Admission, by example and by property.
 
 use super::*;
+use crate::resources::quota::user_quota;
+use crate::security::accounts::acl;
 use proptest::{collection::vec, option, prelude::*, sample::select};
-use rmq_auth::{Actions, Resource};
+use rmq_auth::{Acl, Actions, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, from_value, json};
 use std::collections::BTreeMap;
@@ -25,7 +27,8 @@ fn refused<K: Declared + DeserializeOwned>(name: &str, spec: Value, words: &str)
     let why = Ledger::default()
         .admit(&grant(), &object::<K>(name, spec))
         .err()
-        .unwrap();
+        .unwrap()
+        .to_string();
     assert!(why.contains(words), "{why}");
 }
 
@@ -128,21 +131,21 @@ fn a_team_makes_no_super_user_and_exceeds_no_ceiling() {
 
 #[test]
 fn a_place_is_free_only_once_all_brokers_lack_what_held_it() {
-    let mut books = Ledger::default();
-    let fits = |books: &mut Ledger, name| {
-        books
+    let mut ledger = Ledger::default();
+    let fits = |ledger: &mut Ledger, name| {
+        ledger
             .admit(&grant(), &object::<ConsumerGroup>(name, json!({})))
             .is_ok()
     };
-    assert!(fits(&mut books, "a-1"));
+    assert!(fits(&mut ledger, "a-1"));
     // The first reading overtakes the creation, and the last misses a broker.
     for (found, is_complete) in [(None, true), (Some("a-1"), true), (None, false)] {
-        let found = found.map(|name| (name.to_owned(), ledger::of_group()));
-        books.read(found, is_complete);
-        assert!(!fits(&mut books, "a-2"));
+        let found = found.map(|name| (name.to_owned(), usage::of_group()));
+        ledger.record(found, is_complete);
+        assert!(!fits(&mut ledger, "a-2"));
     }
-    books.read(vec![("b-1".to_owned(), ledger::of_group())], true);
-    assert!(fits(&mut books, "a-2"));
+    ledger.record(vec![("b-1".to_owned(), usage::of_group())], true);
+    assert!(fits(&mut ledger, "a-2"));
 }
 
 fn permission() -> impl Strategy<Value = Value> {
@@ -165,12 +168,12 @@ proptest! {
     #[test]
     fn no_admitted_object_yields_a_right_outside_its_grant(permissions in vec(permission(), 1..12)) {
         let own = json!({"topics": ["a-own"], "actions": ["Pub"]});
-        let (grant, mut books, mut users, mut policies) = (grant(), Ledger::default(), Vec::new(), Vec::new());
+        let (grant, mut ledger, mut users, mut policies) = (grant(), Ledger::default(), Vec::new(), Vec::new());
         for it in permissions.iter().chain([&own]) {
-            users.extend(books.admit(&grant, &object::<User>("a-x", json!({"permissions": [it]}))));
+            users.extend(ledger.admit(&grant, &object::<User>("a-x", json!({"permissions": [it]}))));
             for user in ["a-x", "b-x"] {
                 let spec = json!({"user": user, "permissions": [it]});
-                policies.extend(books.admit(&grant, &object::<AclPolicy>("p", spec)));
+                policies.extend(ledger.admit(&grant, &object::<AclPolicy>("p", spec)));
             }
         }
         for user in ["a-x", "b-x"] {
@@ -196,17 +199,17 @@ proptest! {
     fn no_series_of_users_multiplies_a_teams_share(
         steps in vec((0..6_u8, option::of(1..120_i32), any::<bool>()), 1..30),
     ) {
-        let (mut books, mut broker) = (Ledger::default(), BTreeMap::new());
+        let (mut ledger, mut broker) = (Ledger::default(), BTreeMap::new());
         for (number, rate, is_read) in steps {
             let spec = json!({"quota": {"sendMessagesPerSecond": rate, "topics": 9}});
-            if let Ok(user) = books.admit(&grant(), &object::<User>(&format!("a-{number}"), spec)) {
+            if let Ok(user) = ledger.admit(&grant(), &object::<User>(&format!("a-{number}"), spec)) {
                 let quota = user_quota(user.spec.quota.as_ref().unwrap());
                 prop_assert_eq!((quota.topics, quota.consumer_groups), (Some(0), Some(0)));
                 prop_assert_eq!(quota.read_bytes_per_second, Some(1 << 20));
                 broker.insert(user.username().to_owned(), quota);
             }
             if is_read {
-                books.read(broker.iter().map(|(name, it)| (name.clone(), ledger::of_user(*it))), true);
+                ledger.record(broker.iter().map(|(name, it)| (name.clone(), usage::of_user(*it))), true);
             }
             let rate: u64 = broker.values().map(|it| it.send_messages_per_second.unwrap()).sum();
             prop_assert!(rate <= 100 && broker.len() <= 4);

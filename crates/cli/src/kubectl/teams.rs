@@ -7,7 +7,8 @@ pub(super) fn show(cluster: &RocketMQCluster) -> String {
     let mut rows = Vec::new();
     for grant in &cluster.spec.teams {
         let team = accepted().find(|it| it.prefix == grant.prefix);
-        for (name, most) in rmq_operator::teams::ceilings(grant) {
+        for (ceiling, most) in rmq_operator::teams::ceilings(grant) {
+            let name = ceiling.name();
             let used = team.and_then(|it| it.used.get(name));
             let used = used.map_or("unknown".into(), i64::to_string);
             rows.push([grant.prefix.clone(), name.into(), used, most.to_string()]);

@@ -8,7 +8,8 @@ use anyhow::Context as _;
 use kube::ResourceExt as _;
 use rmq_operator::resources::lite::{check_binding, lite_topic_expiry};
 use rmq_operator::spec::config_files;
-use rmq_operator::teams::{Declared, Ledger, grant_of, warning};
+use rmq_operator::teams::grants::{grant_of, warning};
+use rmq_operator::teams::{Declared, Ledger};
 use rmq_operator_api::{
     AccessControl, AclPolicy, ArchiveSpec, ConsumerGroup, MANIFEST_BYTES_MAX, Manifest,
     RestoreFromSpec, RocketMQCluster, RocketMQClusterSpec, Topic, User, UserQuota, UserType,
@@ -103,8 +104,8 @@ fn admitted(mut it: Manifest, problems: &mut Vec<String>) -> Manifest {
             && let title = format!("Secret {}", source.name)
             && let Some(secret) = it.contents.get(&title)
             && let namespace = secret["metadata"]["namespace"].as_str().unwrap_or_default()
-            && namespace != user.origin()
-            && (user.is_guest() || grant_of(&it.cluster.spec.teams, namespace).is_ok())
+            && namespace != user.own_namespace()
+            && (user.needs_grant() || grant_of(&it.cluster.spec.teams, namespace).is_ok())
         {
             problems.push(format!("{title} must be only in its user's namespace"));
         }
@@ -113,23 +114,36 @@ fn admitted(mut it: Manifest, problems: &mut Vec<String>) -> Manifest {
 }
 
 /// Returns the refusals. No two kinds share a ceiling, so each has its own ledger.
-fn admit<K: Declared>(all: &mut [K], cluster: &RocketMQCluster) -> Vec<String> {
-    let (mut ledger, mut refusals, own) = (Ledger::default(), Vec::new(), cluster.name_any());
-    let names: Vec<_> = all.iter().map(|it| it.stored_name().to_owned()).collect();
-    for it in all.iter_mut().filter(|it| it.cluster_ref().0 == own) {
-        let uses = names.iter().filter(|name| *name == it.stored_name());
-        let is_taken = it.is_guest() && K::kind(&()) != "AclPolicy" && uses.count() > 1;
-        let admitted = match grant_of(&cluster.spec.teams, it.origin()) {
-            Err(_) if !it.is_guest() => continue,
-            _ if !it.is_guest() || cluster.namespace().is_some_and(|home| home != it.home()) => {
-                Err("set spec.clusterNamespace to the cluster's namespace".to_owned())
-            }
-            _ if is_taken => Err("another object has the same name: remove one".to_owned()),
-            grant => grant.and_then(|grant| ledger.admit(grant, &*it)),
+fn admit<K: Declared>(objects: &mut [K], cluster: &RocketMQCluster) -> Vec<String> {
+    let kind = K::kind(&());
+    let mut ledger = Ledger::default();
+    let mut refusals = Vec::new();
+    let names: Vec<_> = objects
+        .iter()
+        .map(|object| object.stored_name().to_owned())
+        .collect();
+    for object in objects {
+        let grant = grant_of(&cluster.spec.teams, object.own_namespace());
+        let is_of_team = object.needs_grant() || grant.is_ok();
+        if object.cluster_name() != cluster.name_any() || !is_of_team {
+            continue;
+        }
+        let names_other_namespace = cluster
+            .namespace()
+            .is_some_and(|namespace| namespace != object.cluster_namespace());
+        let namesakes = names.iter().filter(|name| *name == object.stored_name());
+        let admitted = if !object.needs_grant() || names_other_namespace {
+            Err("set spec.clusterNamespace to the cluster's namespace".to_owned())
+        } else if kind != "AclPolicy" && namesakes.count() > 1 {
+            Err("another object has the same name: remove one".to_owned())
+        } else {
+            grant
+                .and_then(|grant| ledger.admit(grant, &*object))
+                .map_err(|error| error.to_string())
         };
         match admitted {
-            Ok(admitted) => *it = admitted,
-            Err(why) => refusals.push(format!("{} {}: {why}", K::kind(&()), it.name_any())),
+            Ok(admitted) => *object = admitted,
+            Err(why) => refusals.push(format!("{kind} {}: {why}", object.name_any())),
         }
     }
     refusals

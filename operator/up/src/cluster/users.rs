@@ -66,7 +66,7 @@ impl LocalCluster {
     ) -> Result<(), Box<dyn Error>> {
         let info = user_info(user, &security.passwords(user)?, now());
         let acl = acl(user.username(), from_ref(user), policies)?;
-        if user.is_guest() {
+        if user.needs_grant() {
             security::write(&security.team_users_dir().join(user.username()), "")?;
         }
         let admin = self.admin();

@@ -154,7 +154,7 @@ impl<'a> Hands<'a> {
                 claim,
                 pod,
             } => {
-                self.replace_volume((*group, *ordinal), claim.as_ref(), pod.as_ref())
+                self.replace_volume(*group, *ordinal, claim.as_ref(), pod.as_ref())
                     .await
             }
             Step::ReplaceServer {

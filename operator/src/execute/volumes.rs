@@ -5,20 +5,19 @@
 use super::{Hands, StepError};
 use crate::build::{HTTP_PORT_NAME, Kind};
 use crate::live::addresses::named;
-use crate::model::{Component, TemporaryPhase, VolumeSeen, moves};
+use crate::model::{Component, ObjectId, TemporaryPhase, VolumeSeen};
 use crate::observe::page;
 use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::api::{Api, Patch, PatchParams, PropagationPolicy};
 use rmq_operator_api::keys::{ANNOTATION_MADE_FOR, ANNOTATION_REPLACED_POD, ANNOTATION_TEMPORARY};
 use serde_json::json;
 
-/// The name and the UID of an object.
-type Named = (String, String);
 type Done = Result<(), StepError>;
 
 impl Hands<'_> {
     async fn annotate(&self, kind: Kind, name: &str, key: &str, value: Option<String>) -> Done {
-        let (context, namespace) = (self.parts.context, self.parts.namespace());
+        let context = self.parts.context;
+        let namespace = self.parts.namespace();
         let patch = json!({"metadata": {"annotations": {key: value}}});
         context.writer.merge(namespace, kind, name, &patch).await?;
         context.metrics.wrote(&kind.to_string());
@@ -27,16 +26,20 @@ impl Hands<'_> {
 
     pub(super) async fn set_temporary(&self, group: i32, to: Option<TemporaryPhase>) -> Done {
         let name = self.parts.build().names().group(group);
-        let text = to.map(|it| json!(it).to_string());
+        let text = to.map(|phase| json!(phase).to_string());
         self.annotate(Kind::BrokerGroup, &name, ANNOTATION_TEMPORARY, text)
             .await
     }
 
     pub(super) async fn recreate_set(&self, component: Component, uid: &str) -> Done {
         let name = self.parts.set_name(component);
-        let (prefix, kind) = (format!("data-{name}-"), Kind::PersistentVolumeClaim);
-        let (set, all) = (component.set(self.observed), self.observed.volumes());
-        let volumes: Vec<_> = all.filter(|it| it.name.starts_with(&prefix)).collect();
+        let prefix = format!("data-{name}-");
+        let kind = Kind::PersistentVolumeClaim;
+        let set = component.set(self.observed);
+        let all = self.observed.volumes();
+        let volumes: Vec<_> = all
+            .filter(|volume| volume.name.starts_with(&prefix))
+            .collect();
         for volume in volumes {
             let origin = set.map(|set| json!(volume.origin(set)).to_string());
             self.annotate(kind, &volume.name, ANNOTATION_MADE_FOR, origin)
@@ -48,26 +51,31 @@ impl Hands<'_> {
 
     pub(super) async fn replace_volume(
         &self,
-        (group, ordinal): (i32, i32),
-        claim: Option<&Named>,
-        pod: Option<&Named>,
+        group: i32,
+        ordinal: i32,
+        claim: Option<&ObjectId>,
+        pod: Option<&ObjectId>,
     ) -> Done {
         let seen = self.observed.groups.get(&group);
         if let Some((seen, wanted)) = seen.zip(self.desired.groups.get(&group))
             && seen
                 .pod(ordinal)
-                .is_some_and(|it| !it.replace_asked && moves::is_due(seen, wanted, it))
+                .is_some_and(|member| !member.replace_asked && seen.must_move(member, wanted))
         {
             self.retain(seen.volumes.get(&ordinal)).await?;
         }
-        self.discard(claim, pod, seen.is_some_and(|it| it.is_abandoned(ordinal)))
-            .await
+        self.discard(
+            claim,
+            pod,
+            seen.is_some_and(|seen| seen.is_abandoned(ordinal)),
+        )
+        .await
     }
 
     pub(super) async fn delete_volume(&self, group: i32, claim: &str, uid: &str) -> Done {
         let seen = self.observed.groups.get(&group);
-        if !self.desired.is_let_go() && seen.is_some_and(|it| !it.is_scratch(uid)) {
-            let volume = self.observed.volumes().find(|it| it.uid == uid);
+        if !self.desired.is_let_go() && seen.is_some_and(|seen| !seen.is_scratch(uid)) {
+            let volume = self.observed.volumes().find(|volume| volume.uid == uid);
             self.retain(volume).await?;
         }
         self.delete(Kind::PersistentVolumeClaim, claim, uid).await
@@ -75,7 +83,7 @@ impl Hands<'_> {
 
     /// The new claim needs the name of the old one, so `retainPolicy` can keep only the PersistentVolume.
     async fn retain(&self, claim: Option<&VolumeSeen>) -> Done {
-        let name = claim.and_then(|it| it.volume.as_ref());
+        let name = claim.and_then(|claim| claim.volume.as_ref());
         let Some(name) = name.filter(|_| !self.desired.scale_in.delete_volumes) else {
             return Ok(());
         };
@@ -86,17 +94,23 @@ impl Hands<'_> {
         Ok(())
     }
 
-    async fn discard(&self, claim: Option<&Named>, pod: Option<&Named>, by_force: bool) -> Done {
-        if let Some((name, uid)) = claim {
+    async fn discard(
+        &self,
+        claim: Option<&ObjectId>,
+        pod: Option<&ObjectId>,
+        by_force: bool,
+    ) -> Done {
+        if let Some(ObjectId { name, uid }) = claim {
             self.delete(Kind::PersistentVolumeClaim, name, uid).await?;
         }
-        let Some((name, uid)) = pod else {
+        let Some(ObjectId { name, uid }) = pod else {
             return Ok(());
         };
         if !by_force {
             return self.delete(Kind::Pod, name, uid).await;
         }
-        let (writer, namespace) = (&self.parts.context.writer, self.parts.namespace());
+        let writer = &self.parts.context.writer;
+        let namespace = self.parts.namespace();
         writer.force_delete_pod(namespace, name, uid).await?;
         self.parts.context.metrics.wrote("Pod");
         Ok(())
@@ -105,25 +119,25 @@ impl Hands<'_> {
     pub(super) async fn replace_server(
         &self,
         component: Component,
-        claim: Option<&Named>,
-        pod: &Named,
+        claim: Option<&ObjectId>,
+        pod: &ObjectId,
     ) -> Done {
-        let (name, uid) = pod;
+        let ObjectId { name, uid } = pod;
         let mut all = self
             .observed
             .controllers
             .pods
             .iter()
             .chain(&self.observed.name_servers.pods);
-        let seen = all.find(|it| it.uid == *uid);
+        let seen = all.find(|server| server.uid == *uid);
         if component == Component::NameServers {
             self.refill_name_servers(Some(uid.clone())).await?;
-        } else if seen.is_some_and(|it| it.ready) {
+        } else if seen.is_some_and(|server| server.ready) {
             // The controller that was replaced last is ready before it has caught up.
             let page = self
                 .parts
                 .pod(name)
-                .and_then(|it| named(&it, HTTP_PORT_NAME));
+                .and_then(|pod| named(&pod, HTTP_PORT_NAME));
             if !page::risks(&page.map_err(StepError::NotThere)?)
                 .await
                 .is_empty()
@@ -136,7 +150,7 @@ impl Hands<'_> {
         self.discard(
             claim,
             Some(pod),
-            seen.is_some_and(|it| it.lost_node.is_some()),
+            seen.is_some_and(|server| server.lost_node.is_some()),
         )
         .await
     }

@@ -4,21 +4,21 @@
 //! is lost, or the user said of this very pod that it may have the only copy.
 
 use super::{Case, Invariant, Refusal};
-use crate::model::{GroupSeen, GroupWanted, PodSeen, Step, VolumePhase, moves};
+use crate::model::{GroupSeen, GroupWanted, ObjectId, PodSeen, Step, VolumePhase};
 
 impl Case<'_> {
     pub(super) fn replace(
         &self,
         index: i32,
         ordinal: i32,
-        claim: Option<&(String, String)>,
-        pod: Option<&(String, String)>,
+        claim: Option<&ObjectId>,
+        pod: Option<&ObjectId>,
     ) -> Result<(), Refusal> {
         let group = self.group(index)?;
         self.same_disk(group, ordinal, claim, pod)?;
         let member = self.desired.groups.get(&index).zip(group.pod(ordinal));
-        let moving = member.filter(|(wanted, pod)| moves::is_due(group, wanted, pod));
-        if moving.is_some_and(|(_, pod)| moves::is_blank(group, pod)) {
+        let moving = member.filter(|(wanted, pod)| group.must_move(pod, wanted));
+        if moving.is_some_and(|(_, pod)| group.is_blank(pod)) {
             return Ok(());
         }
         let volume = group.volumes.get(&ordinal);
@@ -100,8 +100,8 @@ impl Case<'_> {
         &self,
         group: &GroupSeen,
         ordinal: i32,
-        claim: Option<&(String, String)>,
-        pod: Option<&(String, String)>,
+        claim: Option<&ObjectId>,
+        pod: Option<&ObjectId>,
     ) -> Result<(), Refusal> {
         let mut before = self.before.iter();
         let elsewhere = before.any(|step| matches!(step, Step::ReplaceVolume { .. }));
@@ -111,9 +111,9 @@ impl Case<'_> {
             "another volume is being replaced in this reconcile",
         )?;
         let volume = group.volumes.get(&ordinal);
-        let seen_claim = volume.map(|volume| (volume.name.clone(), volume.uid.clone()));
+        let seen_claim = volume.map(ObjectId::from);
         let seen_pod = group.pod(ordinal);
-        let same_pod = pod.is_none_or(|(name, uid)| {
+        let same_pod = pod.is_none_or(|ObjectId { name, uid }| {
             seen_pod.is_some_and(|seen| seen.name == *name && seen.uid == *uid)
         });
         self.ensure(
@@ -231,7 +231,7 @@ impl Case<'_> {
         let mut pods = group
             .pods
             .iter()
-            .filter(|it| group.extra() != Some(it.ordinal));
+            .filter(|it| group.temporary_ordinal() != Some(it.ordinal));
         let others_down = pods.any(|other| other.ordinal != ordinal && !other.is_healthy());
         // One that was deleted a moment ago is in no list.
         let set = group.set.as_ref();

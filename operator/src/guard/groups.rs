@@ -4,7 +4,7 @@
 
 use super::{Case, Invariant, Metadata, Refusal, metadata};
 use crate::model::servers::is_unused_controller_disk;
-use crate::model::{BrokerSeen, GroupSeen, GroupWanted, SetSeen, held, moves};
+use crate::model::{BrokerSeen, GroupSeen, GroupWanted, SetSeen, held};
 use rmq_operator_api::ScaleInPolicy;
 
 impl Case<'_> {
@@ -179,7 +179,7 @@ impl Case<'_> {
             running > 0 && *ordinal >= running.max(wanted.members) && group.pod(*ordinal).is_none()
         });
         let is_temporary = of.is_some_and(|(ordinal, _)| *ordinal == wanted.members)
-            && (group.temporary.is_some() || !moves::due(group, wanted).is_empty())
+            && (group.temporary.is_some() || !group.members_to_move(wanted).is_empty())
             && group.master().is_some();
         self.ensure(
             unused

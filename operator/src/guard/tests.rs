@@ -4,8 +4,8 @@
 
 use super::*;
 use crate::model::{
-    Answer, BrokerSeen, GroupSeen, MemberKnown, PodSeen, RestartReason, SetSeen, SwitchReason,
-    SyncStateSeen, VolumePhase, VolumeSeen,
+    Answer, BrokerSeen, GroupSeen, MemberKnown, ObjectId, PodSeen, RestartReason, SetSeen,
+    SwitchReason, SyncStateSeen, VolumePhase, VolumeSeen,
 };
 use crate::plan::plan;
 use crate::plan::tests::world;
@@ -228,14 +228,17 @@ fn thinkable(observed: &Observed) -> Vec<Step> {
                 });
             }
             let volume = &seen.volumes[&ordinal];
-            let claim = (volume.name.clone(), volume.uid.clone());
+            let claim = ObjectId {
+                name: volume.name.clone(),
+                uid: volume.uid.clone(),
+            };
             steps.push(Step::ReplaceVolume {
                 group,
                 ordinal,
                 claim: Some(claim.clone()),
-                pod: Some((pod.name.clone(), pod.uid.clone())),
+                pod: Some(pod.into()),
             });
-            let (claim, uid) = claim;
+            let ObjectId { name: claim, uid } = claim;
             steps.push(Step::DeleteVolume { group, claim, uid });
         }
         let uid = format!("s{group}");

@@ -3,10 +3,11 @@
 //! **Invariant:** only an edit makes a volume outdated. One that was expanded by hand, or kept from an earlier
 //! cluster, is compared by the claim template that it served, and so stays where it is.
 
-use super::{
-    DISK_FULL_PERMILLE, GroupSeen, GroupWanted, PodSeen, SetSeen, VolumePhase, VolumeSeen,
-};
+use super::{GroupSeen, GroupWanted, PodSeen, SetSeen, VolumePhase, VolumeSeen};
 use serde::{Deserialize, Serialize};
+
+/// A learner is never in sync. One that is this close to its master has completed its copy.
+const LEARNER_LAG_BYTES: i64 = 16 << 20;
 
 /// What a claim template asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +61,7 @@ impl VolumeSeen {
 impl GroupSeen {
     /// The ordinal of the temporary member, while it is needed.
     #[must_use]
-    pub fn extra(&self) -> Option<i32> {
+    pub fn temporary_ordinal(&self) -> Option<i32> {
         let Temporary { ordinal, phase } = self.temporary?;
         (phase == TemporaryPhase::Needed).then_some(ordinal)
     }
@@ -70,20 +71,21 @@ impl GroupSeen {
     #[must_use]
     pub fn is_scratch(&self, uid: &str) -> bool {
         let last = self.volumes.values().next_back();
-        self.temporary.is_some() && last.is_some_and(|it| it.uid == uid && it.made_for.is_none())
+        self.temporary.is_some()
+            && last.is_some_and(|claim| claim.uid == uid && claim.made_for.is_none())
     }
 
     /// Whether member `ordinal` has a volume in that phase.
     #[must_use]
     pub fn volume_is(&self, ordinal: i32, phase: VolumePhase) -> bool {
-        self.volumes.get(&ordinal).map(|it| it.phase) == Some(phase)
+        self.volumes.get(&ordinal).map(|volume| volume.phase) == Some(phase)
     }
 
     /// Whether the manifest asks for a class, a size or a place that the member's volume cannot have.
     #[must_use]
     pub fn is_misplaced(&self, pod: &PodSeen, wanted: &Storage) -> bool {
         let volume = self.volumes.get(&pod.ordinal);
-        pod.stranded || volume.is_some_and(|it| it.is_outdated(self.set.as_ref(), wanted))
+        pod.stranded || volume.is_some_and(|volume| volume.is_outdated(self.set.as_ref(), wanted))
     }
 
     /// Whether somebody asked to replace a member that does not wait for a temporary one: it is no sound copy, or
@@ -91,9 +93,10 @@ impl GroupSeen {
     #[must_use]
     pub fn is_replaced_at_once(&self, pod: &PodSeen) -> bool {
         let at = pod.ordinal;
-        let has_no_other = self.temporary.is_some_and(|it| {
-            it.ordinal == at
-                || (it.phase == TemporaryPhase::NoRoom && self.pod(it.ordinal).is_none())
+        let has_no_other = self.temporary.is_some_and(|temporary| {
+            temporary.ordinal == at
+                || (temporary.phase == TemporaryPhase::NoRoom
+                    && self.pod(temporary.ordinal).is_none())
         });
         // An election during the copy must not end the wait.
         let is_sound = (self.in_sync(at) || self.temporary.is_some())
@@ -105,60 +108,52 @@ impl GroupSeen {
         pod.replace_asked && (pod.loss_accepted || !is_sound || !can_copy)
     }
 
+    /// Whether a move replaces this member. Lost volumes and lost nodes have rules of their own.
+    pub(crate) fn must_move(&self, pod: &PodSeen, wanted: &GroupWanted) -> bool {
+        let is_half_done = self.temporary_ordinal().is_some() && self.disk_goes(pod.ordinal);
+        (pod.replace_asked || is_half_done || self.is_misplaced(pod, &wanted.storage))
+            && pod.ordinal < wanted.members
+            && pod.lost_node.is_none()
+            && !self.is_replaced_at_once(pod)
+            && !self.volume_is(pod.ordinal, VolumePhase::Lost)
+    }
+
+    /// The members that have yet to move.
+    pub(crate) fn members_to_move(&self, wanted: &GroupWanted) -> Vec<&PodSeen> {
+        let pods = self.pods.iter();
+        pods.filter(|pod| self.must_move(pod, wanted)).collect()
+    }
+
+    /// Whether the member's PVC was never bound, so that nothing is lost with it.
+    pub(crate) fn is_blank(&self, pod: &PodSeen) -> bool {
+        !pod.ready && self.volume_is(pod.ordinal, VolumePhase::Pending)
+    }
+
+    /// Whether member `ordinal` is a learner that has completed its copy.
+    pub(crate) fn has_learned(&self, ordinal: i32, wanted: &GroupWanted) -> bool {
+        let master = self.master().and_then(|master| self.broker(master));
+        let Some((master, member)) = master.zip(self.broker(ordinal)) else {
+            return false;
+        };
+        let lag = master.max_offset.saturating_sub(member.max_offset);
+        ordinal < wanted.members && wanted.learns(ordinal) && lag < LEARNER_LAG_BYTES
+    }
+
+    /// Why Kubernetes does not create or run the pod of member `ordinal`.
+    pub(crate) fn why_not_running(&self, ordinal: i32) -> Option<&str> {
+        let message = match self.pod(ordinal).and_then(|pod| pod.stuck.as_ref()) {
+            Some(stuck) => &stuck.message,
+            None => self.set.as_ref()?.refused.as_ref()?,
+        };
+        // Every new pod waits a moment for the old PVC to go. Only the message shows that: Kubernetes has no reason
+        // code for it, and still reports it for a while after the PVC is gone.
+        (!message.ends_with("is being deleted")).then_some(message.as_str())
+    }
+
     /// The length of the longest log that a member reports.
     #[must_use]
     pub fn log_bytes(&self) -> i64 {
-        let lengths = self.known_brokers().map(|(_, it)| it.store.bytes());
+        let lengths = self.known_brokers().map(|(_, broker)| broker.store.bytes());
         lengths.max().unwrap_or(0)
     }
-}
-
-/// A learner is never in sync. One that is this close has completed its copy.
-const LEARNER_LAG_BYTES: i64 = 16 << 20;
-
-/// Whether a move replaces this member. Lost volumes and lost nodes have rules of their own.
-pub(crate) fn is_due(seen: &GroupSeen, wanted: &GroupWanted, pod: &PodSeen) -> bool {
-    let is_half_done = seen.extra().is_some() && seen.disk_goes(pod.ordinal);
-    (pod.replace_asked || is_half_done || seen.is_misplaced(pod, &wanted.storage))
-        && pod.ordinal < wanted.members
-        && pod.lost_node.is_none()
-        && !seen.is_replaced_at_once(pod)
-        && !seen.volume_is(pod.ordinal, VolumePhase::Lost)
-}
-
-/// The members that have yet to move.
-pub(crate) fn due<'a>(seen: &'a GroupSeen, wanted: &GroupWanted) -> Vec<&'a PodSeen> {
-    let pods = seen.pods.iter();
-    pods.filter(|pod| is_due(seen, wanted, pod)).collect()
-}
-
-/// Whether the member's volume has never existed, so that nothing goes with its claim.
-pub(crate) fn is_blank(seen: &GroupSeen, pod: &PodSeen) -> bool {
-    !pod.ready && seen.volume_is(pod.ordinal, VolumePhase::Pending)
-}
-
-/// The first other member that could not stand in for member `leaving`.
-pub(crate) fn incomplete(seen: &GroupSeen, wanted: &GroupWanted, leaving: i32) -> Option<i32> {
-    let master = seen.master().and_then(|at| seen.broker(at));
-    // The temporary member may keep files that had expired before the others were copied.
-    let own = seen.broker(leaving).filter(|_| leaving < wanted.members);
-    let is_whole = |at: i32| {
-        let (pod, broker, master) = (seen.pod(at)?, seen.broker(at)?, master?);
-        let (has, needs) = (&broker.store, &own.unwrap_or(master).store);
-        let has_learned = at < wanted.members
-            && wanted.learns(at)
-            && master.max_offset.saturating_sub(broker.max_offset) < LEARNER_LAG_BYTES;
-        let is_due = is_due(seen, wanted, pod);
-        let has_all = has.start <= needs.start && has.damaged_ranges <= needs.damaged_ranges;
-        Some(
-            pod.is_healthy()
-                && !seen.disk_goes(at)
-                && (seen.in_sync(at) || has_learned)
-                && (has_all || (is_due && seen.extra().is_some()))
-                && (is_due || broker.disk_used_permille < DISK_FULL_PERMILLE)
-                && (broker.takes_sends() || !master.takes_sends()),
-        )
-    };
-    let mut all = seen.extra().into_iter().chain(0..wanted.members);
-    all.find(|at| *at != leaving && is_whole(*at) != Some(true))
 }

@@ -690,7 +690,7 @@ impl GroupSeen {
     pub fn unready(&self) -> usize {
         let wanted = self.set.as_ref().map_or(0, |set| set.replicas.max(0)) as usize;
         let ready = self.pods.iter().filter(|pod| pod.is_healthy()).count();
-        let extra = self.extra().and_then(|at| self.pod(at));
+        let extra = self.temporary_ordinal().and_then(|at| self.pod(at));
         wanted.saturating_sub(ready + usize::from(extra.is_some_and(|pod| !pod.is_healthy())))
     }
 }

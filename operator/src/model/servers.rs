@@ -1,8 +1,7 @@
 //! The controllers or the NameServers, with their volumes.
 
 use super::{
-    Component, Desired, ObjectsState, Observed, PodSeen, SetSeen, Step, Storage, VolumePhase,
-    VolumeSeen,
+    Component, Desired, ObjectsState, Observed, PodSeen, SetSeen, Storage, VolumePhase, VolumeSeen,
 };
 
 /// The controllers or the NameServers.
@@ -22,45 +21,40 @@ impl<'a> Servers<'a> {
         desired: &'a Desired,
         component: Component,
     ) -> Option<Self> {
-        let (pods, responding, objects, wanted) = if component == Component::Controllers {
-            let it = &observed.controllers;
-            (
-                &it.pods,
-                it.responding().collect(),
-                it.objects,
-                &desired.controllers.storage,
-            )
-        } else {
-            let it = &observed.name_servers;
-            (
-                &it.pods,
-                it.responding().collect(),
-                it.objects,
-                &desired.name_servers.storage,
-            )
-        };
         let set = component.set(observed).filter(|set| !set.deleting)?;
-        Some(Self {
-            set,
-            pods,
-            responding,
-            wanted,
-            objects,
-            component,
-            observed,
-        })
+        match component {
+            Component::Controllers => Some(Self {
+                set,
+                pods: &observed.controllers.pods,
+                responding: observed.controllers.responding().collect(),
+                wanted: &desired.controllers.storage,
+                objects: observed.controllers.objects,
+                component,
+                observed,
+            }),
+            Component::NameServers => Some(Self {
+                set,
+                pods: &observed.name_servers.pods,
+                responding: observed.name_servers.responding().collect(),
+                wanted: &desired.name_servers.storage,
+                objects: observed.name_servers.objects,
+                component,
+                observed,
+            }),
+            Component::Shared | Component::Proxies | Component::Group(_) => None,
+        }
     }
 
     pub(crate) fn volume(&self, pod: &PodSeen) -> Option<&'a VolumeSeen> {
         let mut all = self.observed.cluster.volumes.iter();
-        all.find(|it| it.name.strip_prefix("data-") == Some(&pod.name))
+        all.find(|volume| volume.name.strip_prefix("data-") == Some(&pod.name))
     }
 
     pub(crate) fn is_misplaced(&self, pod: &PodSeen) -> bool {
         pod.stranded
             || self
                 .volume(pod)
-                .is_some_and(|it| it.is_outdated(Some(self.set), self.wanted))
+                .is_some_and(|volume| volume.is_outdated(Some(self.set), self.wanted))
     }
 
     /// Whether nothing is lost with the pod's claim.
@@ -68,27 +62,7 @@ impl<'a> Servers<'a> {
         !pod.ready
             && self
                 .volume(pod)
-                .is_none_or(|it| it.phase != VolumePhase::Bound)
-    }
-
-    /// Why the pod cannot move at all, with the remedy.
-    pub(crate) fn refusal(&self, pod: &PodSeen) -> Option<String> {
-        let alone = || {
-            format!(
-                "no other server holds its state: run three {}",
-                self.component
-            )
-        };
-        let class = self.set.class_problem.clone();
-        class.or_else(|| (self.set.replicas < 2 && !self.is_blank(pod)).then(alone))
-    }
-
-    pub(crate) fn replace(&self, pod: &PodSeen) -> Step {
-        Step::ReplaceServer {
-            component: self.component,
-            claim: self.volume(pod).map(|it| (it.name.clone(), it.uid.clone())),
-            pod: (pod.name.clone(), pod.uid.clone()),
-        }
+                .is_none_or(|volume| volume.phase != VolumePhase::Bound)
     }
 }
 

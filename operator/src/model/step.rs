@@ -3,7 +3,7 @@
 //! **Invariant:** a step names everything it touches, with the UID of whatever it deletes, and can be
 //! taken twice or by two operators at once without harm.
 
-use super::{Observed, PodSeen, SetSeen, TemporaryPhase};
+use super::{Observed, PodSeen, SetSeen, TemporaryPhase, VolumeSeen};
 use rmq_types::Timestamp;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -121,6 +121,33 @@ impl SwitchReason {
             Self::Zone => "this member is in the preferred zone",
             Self::DiskFull => "the master's volume is full, and this member has free space",
             Self::Update => "the master is about to be restarted",
+        }
+    }
+}
+
+/// One incarnation of an object. A StatefulSet gives the successor of a pod or PVC the same name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ObjectId {
+    /// `metadata.name`.
+    pub name: String,
+    /// `metadata.uid`.
+    pub uid: String,
+}
+
+impl From<&PodSeen> for ObjectId {
+    fn from(pod: &PodSeen) -> Self {
+        Self {
+            name: pod.name.clone(),
+            uid: pod.uid.clone(),
+        }
+    }
+}
+
+impl From<&VolumeSeen> for ObjectId {
+    fn from(volume: &VolumeSeen) -> Self {
+        Self {
+            name: volume.name.clone(),
+            uid: volume.uid.clone(),
         }
     }
 }
@@ -291,19 +318,19 @@ pub enum Step {
         group: i32,
         /// The pod's ordinal.
         ordinal: i32,
-        /// The claim and its UID, unless it is gone already.
-        claim: Option<(String, String)>,
-        /// The pod and its UID, unless it is gone already.
-        pod: Option<(String, String)>,
+        /// The claim, unless it is gone already.
+        claim: Option<ObjectId>,
+        /// The pod, unless it is gone already.
+        pod: Option<ObjectId>,
     },
     /// Give a controller or NameServer a new pod and an empty volume.
     ReplaceServer {
         /// The part.
         component: Component,
-        /// The claim and its UID, if it has one.
-        claim: Option<(String, String)>,
-        /// The pod and its UID.
-        pod: (String, String),
+        /// The claim, if it has one.
+        claim: Option<ObjectId>,
+        /// The pod.
+        pod: ObjectId,
     },
     /// Give a replaced NameServer the KV entries of the others.
     RefillNameServers,
@@ -501,7 +528,9 @@ impl fmt::Display for Step {
                 f,
                 "recreate the StatefulSet of {component} for other volumes"
             ),
-            Self::ReplaceServer { pod, .. } => write!(f, "replace pod {} with an empty one", pod.0),
+            Self::ReplaceServer { pod, .. } => {
+                write!(f, "replace pod {} with an empty one", pod.name)
+            }
             Self::RefillNameServers => f.write_str("copy the KV entries to the new NameServer"),
             Self::SetTemporary { phase, .. } => f.write_str(change_of(*phase)),
             Self::ReplaceVolume { group, ordinal, .. } => write!(

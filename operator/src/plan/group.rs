@@ -122,7 +122,7 @@ fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWante
     // A temporary member that leaves is stopping, and would refuse them.
     let leaver = seen
         .temporary
-        .filter(|_| seen.extra().is_none())
+        .filter(|_| seen.temporary_ordinal().is_none())
         .map(|it| it.ordinal);
     for (ordinal, broker) in seen.known_brokers().filter(|it| Some(it.0) != leaver) {
         if !takes_changes(seen, ordinal) {

@@ -69,8 +69,9 @@ fn successor<'a>(
         .pods
         .iter()
         .find(|pod| pod.promote_asked == Some(epoch) && pod.ordinal != master.ordinal);
-    let stays =
-        |pod: &PodSeen| pod.ordinal < wanted.candidates() || seen.extra() == Some(pod.ordinal);
+    let stays = |pod: &PodSeen| {
+        pod.ordinal < wanted.candidates() || seen.temporary_ordinal() == Some(pod.ordinal)
+    };
     // One that cannot follow keeps no master from leaving.
     let leaves = !stays(master) || master.fence_asked || has_to_leave(seen, master).is_some();
     let fits = |pod: &PodSeen| seen.successor(|fit| fit.ordinal == pod.ordinal).is_some();

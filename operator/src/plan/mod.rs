@@ -16,7 +16,6 @@ mod master_zone;
 mod members;
 pub(crate) mod moves;
 mod name_servers;
-mod own_volumes;
 mod placement;
 mod restore;
 pub mod roll;
@@ -102,8 +101,8 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
     balancers(&mut draft);
     name_servers::plan(&mut draft);
     controllers::plan(&mut draft);
-    own_volumes::plan(&mut draft, Component::NameServers);
-    own_volumes::plan(&mut draft, Component::Controllers);
+    moves::servers::plan(&mut draft, Component::NameServers);
+    moves::servers::plan(&mut draft, Component::Controllers);
     for index in desired.groups.keys() {
         group::plan(&mut draft, *index);
     }

@@ -88,11 +88,11 @@ pub(super) fn yields_to_move(seen: &GroupSeen) -> bool {
 }
 
 /// A move replaces a working pod, so it waits for whatever a rollout waits for.
-pub(super) fn lets_move(
+pub(super) fn why_move_waits(
     draft: &Draft<'_>,
     component: Component,
     pod: &PodSeen,
-) -> Result<(), String> {
+) -> Option<String> {
     let observed = draft.observed;
     let mut earlier = outdated_name_servers(observed).chain(outdated_controllers(observed));
     let reason = if opens_at(&draft.desired.update.windows, draft.now).is_some() {
@@ -103,7 +103,7 @@ pub(super) fn lets_move(
         not_ours(draft).filter(|_| pod.is_outdated(newest(component.set(observed))))
     };
     let held = held(draft, component).map(|wait| wait.reason);
-    reason.map(str::to_owned).or(held).map_or(Ok(()), Err)
+    reason.map(str::to_owned).or(held)
 }
 
 /// Says that pods wait for a window, if some do.

@@ -4,8 +4,8 @@
 
 use super::{Draft, moves};
 use crate::model::{
-    Component, GroupSeen, GroupWanted, ObjectsState, PodSeen, Step, StuckReason, VolumePhase,
-    VolumeSeen, WaitKind,
+    Component, GroupSeen, GroupWanted, ObjectId, ObjectsState, PodSeen, Step, StuckReason,
+    VolumePhase, VolumeSeen, WaitKind,
 };
 
 /// Whether the set is made anew in this pass, so that its objects are not applied.
@@ -25,7 +25,7 @@ pub(super) fn plan(
         return false;
     };
     // A repair must not get a volume that a move has refused.
-    if set.storage == wanted.storage || moves::refusal(seen, wanted, seen.log_bytes()).is_some() {
+    if set.storage == wanted.storage || moves::check(seen, wanted, seen.log_bytes()).is_err() {
         return false;
     }
     // The claim template of a set cannot be changed: first the disks, then a new set over the pods.
@@ -157,12 +157,11 @@ fn lost(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
 
 /// The step that gives a member a new pod and an empty volume.
 pub(super) fn replace(group: i32, seen: &GroupSeen, pod: &PodSeen) -> Step {
-    let named = |name: &str, uid: &str| (name.to_owned(), uid.to_owned());
     let volume = seen.volumes.get(&pod.ordinal);
     Step::ReplaceVolume {
         group,
         ordinal: pod.ordinal,
-        claim: volume.map(|volume| named(&volume.name, &volume.uid)),
-        pod: Some(named(&pod.name, &pod.uid)),
+        claim: volume.map(ObjectId::from),
+        pod: Some(pod.into()),
     }
 }

@@ -343,7 +343,7 @@ fn each_copy_waits_for_a_maintenance_window() {
         run.desired.update = closed.update.clone();
         run.waits_for(30, "maintenance window");
         assert_eq!(run.volumes()[..2], old);
-        assert_eq!(run.group().extra().is_some(), passes > 0);
+        assert_eq!(run.group().temporary_ordinal().is_some(), passes > 0);
         run.edit(FAST).finish();
     }
 }
@@ -382,6 +382,6 @@ fn the_volume_of_a_replica_that_is_removed_during_a_move_does_not_count_as_tempo
     (run.shape, run.least) = (PAIR, 2);
     let mut run = run.edit(FAST);
     run.pass(0);
-    assert_eq!(run.group().extra(), Some(2));
+    assert_eq!(run.group().temporary_ordinal(), Some(2));
     assert!(!run.group().is_scratch(&uids[2]));
 }

@@ -36,7 +36,7 @@ fn settle(world: &mut World, desired: &Desired) {
 
 fn replaced(steps: &[Step]) -> Vec<&str> {
     let pods = steps.iter().filter_map(|step| match step {
-        Step::ReplaceServer { pod, .. } => Some(pod.0.as_str()),
+        Step::ReplaceServer { pod, .. } => Some(pod.name.as_str()),
         _ => None,
     });
     pods.collect()

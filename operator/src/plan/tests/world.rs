@@ -165,7 +165,8 @@ impl World {
                 None => {
                     let as_is = self.applied.get(&component);
                     let seen = self.observed.groups.get(&index);
-                    let leaver = seen.and_then(|it| it.temporary.filter(|_| it.extra().is_none()));
+                    let leaver = seen
+                        .and_then(|it| it.temporary.filter(|_| it.temporary_ordinal().is_none()));
                     let replicas = match as_is {
                         _ if desired.hibernated => 0,
                         _ if let Some(leaver) = leaver => leaver.ordinal,
@@ -216,7 +217,7 @@ impl World {
         let master = replication.and_then(|replication| replication.master_ordinal(group));
         let volumes: Vec<i32> = group.volumes.keys().copied().collect();
         members_now(
-            wanted + i32::from(group.extra().is_some()),
+            wanted + i32::from(group.temporary_ordinal().is_some()),
             running,
             master,
             &volumes,

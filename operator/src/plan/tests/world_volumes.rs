@@ -1,6 +1,7 @@
 //! The world's part in the steps that change claims and their templates.
 
 use super::*;
+use crate::model::ObjectId;
 
 impl World {
     pub(super) fn apply_to_claims(&mut self, step: &Step) {
@@ -48,7 +49,7 @@ impl World {
             }
             Step::ReplaceServer {
                 component,
-                pod: (name, uid),
+                pod: ObjectId { name, uid },
                 ..
             } => {
                 pods.retain(|it| it.uid != *uid);
@@ -60,7 +61,7 @@ impl World {
             Step::DeleteOwnVolume { uid, .. } => seen.cluster.volumes.retain(|it| it.uid != *uid),
             Step::SetTemporary { group, phase } => {
                 let seen = seen.groups.get_mut(group).unwrap();
-                let ordinal = seen.extra().unwrap_or(seen.pods.len() as i32);
+                let ordinal = seen.temporary_ordinal().unwrap_or(seen.pods.len() as i32);
                 seen.temporary = phase.map(|phase| crate::model::Temporary { ordinal, phase });
             }
             _ => seen.name_servers.replaced = None,

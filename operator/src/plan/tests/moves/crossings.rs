@@ -145,7 +145,7 @@ fn a_group_that_waits_for_room_can_be_removed() {
     let (mut world, _) = running(&two(OLD));
     world.no_room.insert("a-broker-1-2".to_owned());
     pass(&mut world, &desired(&two(FAST)), 100);
-    assert!(world.observed.groups[&1].extra().is_some());
+    assert!(world.observed.groups[&1].temporary_ordinal().is_some());
     assert!(run(&mut world, &desired(&spec(PAIR, FAST))).contains(&Step::RemoveGroup { group: 1 }));
 }
 

@@ -12,30 +12,33 @@ use crate::reconcile::cluster::desired;
 use crate::spec::ha_keys;
 
 pub(super) async fn add(parts: Parts<'_>, preview: &mut Preview) {
-    let (mut observed, desired) = (Box::pin(observe::volumes(parts)).await, desired(parts));
+    let mut observed = Box::pin(observe::volumes(parts)).await;
+    let desired = desired(parts);
     for component in [Component::NameServers, Component::Controllers] {
         let Some(servers) = Servers::of(&observed, &desired, component) else {
             continue;
         };
         for pod in servers.pods.iter().filter(|pod| servers.is_misplaced(pod)) {
-            let outcome = servers
-                .refusal(pod)
-                .map_or_else(|| Ok("to a new volume".to_owned()), Err);
+            let outcome = moves::servers::check(&servers, pod)
+                .map(|()| "to a new volume".to_owned())
+                .map_err(|error| error.to_string());
             preview.moves.push((pod.name.clone(), outcome));
         }
     }
     for (index, wanted) in &desired.groups {
         let seen = observed.groups.entry(*index).or_default();
         seen.sync = (ha_keys::controllers(&parts.cluster.spec) > 0).then(SyncStateSeen::default);
-        let status = parts.group(*index).and_then(|it| it.status);
+        let status = parts.group(*index).and_then(|group| group.status);
         let members = status.unwrap_or_default().members.into_iter();
-        let bytes = members.filter_map(|it| Some(it.log?.bytes())).max();
-        let due = crate::model::moves::due(seen, wanted).len();
+        let bytes = members.filter_map(|member| Some(member.log?.bytes())).max();
+        let due = seen.members_to_move(wanted).len();
         if due > 0 {
             let copies = due + usize::from(!wanted.moves_in_place);
             let length = bytes.map_or_else(|| "a log of unknown length".to_owned(), sized);
             let text = format!("to new volumes; copies: {copies}, each of {length}");
-            let outcome = moves::refusal(seen, wanted, bytes.unwrap_or(0)).map_or(Ok(text), Err);
+            let outcome = moves::check(seen, wanted, bytes.unwrap_or(0))
+                .map(|()| text)
+                .map_err(|error| error.to_string());
             preview.moves.push((seen.broker_name.clone(), outcome));
         }
     }

@@ -1,0 +1,63 @@
+//! What keeps a move from its next step, in the words of the status.
+
+use super::copy::Progress;
+use crate::model::Component;
+use rmq_operator_api::keys::ANNOTATION_MOVE_IN_PLACE;
+
+/// Why a move is impossible until a person acts. Each message names the remedy.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MoveError {
+    #[error(
+        "its log does not fit: choose a storage size of at least {mebibytes}Mi, or let messages expire first"
+    )]
+    VolumeTooSmall { mebibytes: i64 },
+    #[error("{0}")]
+    StorageClass(String),
+    #[error("only controllers can hand its log over: set spec.controller.replicas")]
+    NoControllers,
+    #[error("no other server holds its state: run three {0}")]
+    OnlyServer(Component),
+}
+
+/// What a move waits for. Members are given by ordinal.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Blocker {
+    #[error(transparent)]
+    Impossible(MoveError),
+    /// A rollout would wait too, for example for a maintenance window.
+    #[error("{0}")]
+    UpdateStrategy(String),
+    #[error("its cut-over comes first")]
+    CutOver,
+    #[error("its rollout comes first")]
+    Rollout,
+    #[error("another group moves first (updateStrategy.maxUnavailableGroups)")]
+    OtherGroup,
+    #[error("its StatefulSet and Services are being updated")]
+    ObjectsOutdated,
+    #[error("a member is replaced in place")]
+    ReplacementInPlace,
+    #[error("pod {0} is stopping")]
+    Terminating(String),
+    #[error("member {0} is leaving")]
+    Leaving(i32),
+    #[error("member {0} is starting")]
+    Starting(i32),
+    #[error("{0}")]
+    Copying(Progress),
+    #[error("member {0} is unready or full, or lacks older parts of the log")]
+    Unfit(i32),
+    #[error(
+        "member {ordinal} cannot run with StorageClass {class}. Make room, revert the edit, or let a group with \
+         replicas go on with one copy fewer by annotating the cluster with {ANNOTATION_MOVE_IN_PLACE}=true: {why}"
+    )]
+    CannotRun {
+        ordinal: i32,
+        class: String,
+        why: String,
+    },
+    #[error("member {0} was master, and may still have clients")]
+    FormerMaster(i32),
+    #[error("no other member is in sync and on a schedulable node")]
+    NoSuccessor,
+}

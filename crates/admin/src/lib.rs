@@ -133,6 +133,7 @@ pub use retention::{RetentionSummary, needs_confirmation};
 pub use rmq_net::{ClientSecurity, Credentials};
 pub use rmq_protocol::order::{OrderBlocker, OrderPhase, OrderStatus, QueueCounts};
 pub use rmq_selector::{Selector, SelectorError};
+pub use roster::RosterChange;
 pub use route::{Queue, TopicRoute};
 pub use runtime::{BrokerRuntime, ReplicaLag};
 pub use search::{

@@ -59,6 +59,39 @@ impl Expected {
     }
 }
 
+/// How the roster of one NameServer differs from a manifest.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RosterChange {
+    /// The groups whose entries are outdated. One that still runs gets a new entry when it registers.
+    pub forget: Vec<String>,
+    /// The groups that have no entry.
+    pub expect: Vec<String>,
+}
+
+impl RosterChange {
+    /// The change that [`AdminClient::align_roster`] makes to `roster`.
+    pub fn of(
+        roster: &Roster,
+        cluster: &str,
+        wanted: &BTreeMap<String, usize>,
+        is_removed: impl Fn(&str) -> bool,
+    ) -> Self {
+        let mut change = Self::default();
+        for (name, group) in &roster.groups {
+            let is_outdated = match wanted.get(name) {
+                Some(members) => group.registered && group.entry.members.len() > *members,
+                None => !group.registered && is_removed(name),
+            };
+            if is_outdated && group.entry.cluster == cluster {
+                change.forget.push(name.clone());
+            }
+        }
+        let is_missing = |name: &&String| !roster.groups.contains_key(*name);
+        change.expect = wanted.keys().filter(is_missing).cloned().collect();
+        change
+    }
+}
+
 impl AdminClient {
     /// As [`Self::cluster_info`], with every expected group. One that is registered with no
     /// NameServer has no addresses.
@@ -126,30 +159,33 @@ impl AdminClient {
         let Some(roster) = self.roster_at(name_server, None).await? else {
             return Ok(());
         };
-        for (name, group) in &roster.groups {
-            let is_outdated = match wanted.get(name) {
-                Some(members) => group.registered && group.entry.members.len() > *members,
-                None => !group.registered && is_removed(name),
-            };
-            if is_outdated && group.entry.cluster == cluster {
-                self.ask(name_server, forget(name)).await?;
-            }
+        let change = RosterChange::of(&roster, cluster, wanted, is_removed);
+        self.change_roster(name_server, cluster, &change).await
+    }
+
+    /// Changes the groups of `cluster` in the roster of one NameServer.
+    pub async fn change_roster(
+        &self,
+        name_server: &str,
+        cluster: &str,
+        change: &RosterChange,
+    ) -> Result<(), AskError> {
+        for name in &change.forget {
+            self.ask(name_server, forget(name)).await?;
         }
         let entry = RosterEntry {
             cluster: cluster.to_owned(),
             ..RosterEntry::default()
         };
         let value = String::from_utf8_lossy(&entry.to_json()).into_owned();
-        for name in wanted.keys() {
-            if !roster.groups.contains_key(name) {
-                let header = PutKv {
-                    namespace: ROSTER_NAMESPACE.into(),
-                    key: name.as_str().into(),
-                    value: value.as_str().into(),
-                };
-                let put = request(request_code::PUT_KV_CONFIG, &header);
-                self.ask(name_server, put).await?;
-            }
+        for name in &change.expect {
+            let header = PutKv {
+                namespace: ROSTER_NAMESPACE.into(),
+                key: name.as_str().into(),
+                value: value.as_str().into(),
+            };
+            let put = request(request_code::PUT_KV_CONFIG, &header);
+            self.ask(name_server, put).await?;
         }
         Ok(())
     }
@@ -182,8 +218,8 @@ impl AdminClient {
         Ok(groups)
     }
 
-    /// `None` if the server keeps no roster.
-    pub(crate) async fn roster_at(
+    /// The roster of one NameServer; `None` if it keeps none.
+    pub async fn roster_at(
         &self,
         addr: &str,
         topic: Option<&TopicName>,

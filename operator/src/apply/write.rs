@@ -106,6 +106,21 @@ impl Writer {
         }
     }
 
+    /// As [`Self::is_same`], for a kind that no watch caches.
+    pub async fn is_applied(&self, namespace: &str, object: &Object) -> Result<bool, ApplyError> {
+        let Some(live) = self.fetch(namespace, object).await? else {
+            return Ok(false);
+        };
+        check_owner(object, &live)?;
+        Ok(self.is_same(namespace, object, &live))
+    }
+
+    async fn fetch(&self, namespace: &str, object: &Object) -> Result<Option<Value>, ApplyError> {
+        let api = self.api(object.kind, namespace);
+        let found = within(object.kind, &object.name, api.get_opt(&object.name)).await?;
+        Ok(found.map(|found| serde_json::to_value(found).expect("a dynamic object is plain JSON")))
+    }
+
     /// Applies `object`. `live` is the object as it was last seen; without it, the server is asked
     /// first whether it is there, and whose it is.
     pub async fn apply(
@@ -120,9 +135,7 @@ impl Writer {
         let live = if let Some(live) = live {
             Some(live)
         } else {
-            asked = within(kind, name, api.get_opt(name))
-                .await?
-                .map(|found| serde_json::to_value(found).expect("a dynamic object is plain JSON"));
+            asked = self.fetch(namespace, object).await?;
             asked.as_ref()
         };
 

@@ -11,7 +11,7 @@ use rmq_operator_api::keys::{FINALIZER_CLUSTER, MANAGER_OBJECTS};
 use serde_json::json;
 
 /// Sees to it that a deletion comes here first.
-pub(crate) async fn add(
+pub(super) async fn add(
     context: &Context,
     cluster: &RocketMQCluster,
 ) -> Result<(), ReconcileError> {
@@ -31,7 +31,7 @@ pub(crate) async fn add(
 }
 
 /// Lets the object go; what it owns is collected after it.
-pub(crate) async fn release(
+pub(super) async fn release(
     context: &Context,
     cluster: &RocketMQCluster,
 ) -> Result<(), ReconcileError> {
@@ -40,19 +40,4 @@ pub(crate) async fn release(
         context.metrics.wrote("RocketMQCluster");
     }
     Ok(())
-}
-
-/// Lets a protected cluster go if its namespace is being deleted, whatever is wrong with the cluster: nothing
-/// in there can be kept.
-pub(crate) async fn release_with_namespace(
-    context: &Context,
-    cluster: &RocketMQCluster,
-) -> Result<bool, ReconcileError> {
-    let namespace = cluster.namespace().unwrap_or_default();
-    let unused = format!("{}-deletion", cluster.name_any());
-    let ends = context.writer.namespace_ends(&namespace, &unused).await?;
-    if ends {
-        release(context, cluster).await?;
-    }
-    Ok(ends)
 }

@@ -3,12 +3,12 @@
 //! **Invariant:** the controllers decide. What is asked of them names the member and ends within their
 //! own deadlines; an operator that dies meanwhile leaves a fence that ends by itself.
 
-use super::{Hands, StepError};
+use super::{Executor, StepError};
 use rmq_admin::switchover::Outcome;
 use rmq_admin::{Controllers, Elect};
 use rmq_types::BrokerName;
 
-impl Hands<'_> {
+impl Executor<'_> {
     /// The controllers of the cluster, at the pods that are there: also while a manifest that is not
     /// carried out would stop them.
     pub(super) fn controllers(&self) -> Controllers {

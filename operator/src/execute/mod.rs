@@ -1,19 +1,27 @@
-//! Carrying out a step.
+//! Takes the steps of a plan. [`Executor::run`] is the entry, and `take` has the code of each step.
 //!
 //! **Invariant:** every step may be taken twice, by two operators, or on top of a step that was cut
 //! off anywhere: deletions name a UID, labels name an epoch, and what was sent is read back before
-//! it counts. A step that cannot be taken is told; the next look decides again.
+//! it counts. A step that cannot be taken is reported, and the next reconcile decides again.
 
-pub(crate) mod finalize;
+pub(crate) mod events;
+mod finalize;
 mod mastership;
+mod objects;
+mod run;
+pub(crate) mod security;
+mod upkeep;
 mod users;
 mod volumes;
 
+pub(crate) use run::{Execution, Failure};
+
 use crate::build::Kind;
 use crate::build::config::{READ_ONLY, READ_WRITE, SHUT};
+use crate::guard::Refusal;
 use crate::live::addresses::broker_address;
-use crate::live::kept_volumes;
 use crate::live::objects::Parts;
+use crate::live::secret::SecretError;
 use crate::model::observed::{GroupSeen, KEY_NAME_SERVERS, KEY_PERMISSION};
 use crate::model::{Component, Desired, Observed, Step};
 use crate::runtime::context::{Context, ReconcileError};
@@ -33,6 +41,12 @@ const MEMBERS_WITHIN: Duration = Duration::from_secs(5);
 /// Why a step was not taken.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StepError {
+    /// The guard.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// A Secret cannot be provided.
+    #[error(transparent)]
+    Secret(#[from] SecretError),
     /// The API server.
     #[error(transparent)]
     Reconcile(#[from] ReconcileError),
@@ -60,7 +74,7 @@ pub(crate) enum StepError {
     /// Mastership was not moved, or not to the end.
     #[error("{0}")]
     Switchover(String),
-    /// A new group did not get the declared users.
+    /// A group did not take a change of its users.
     #[error("{0}")]
     Users(String),
     /// An old volume cannot be kept.
@@ -74,23 +88,32 @@ pub(crate) enum StepError {
 }
 
 /// Takes steps for one cluster.
-pub(crate) struct Hands<'a> {
-    pub(crate) parts: Parts<'a>,
-    pub(crate) desired: &'a Desired,
-    pub(crate) observed: &'a Observed,
+#[derive(Clone, Copy)]
+pub(crate) struct Executor<'a> {
+    parts: Parts<'a>,
+    desired: &'a Desired,
+    observed: &'a Observed,
 }
 
-impl<'a> Hands<'a> {
+impl<'a> Executor<'a> {
+    pub(crate) fn new(parts: Parts<'a>, desired: &'a Desired, observed: &'a Observed) -> Self {
+        Self {
+            parts,
+            desired,
+            observed,
+        }
+    }
+
     fn context(&self) -> &'a Context {
         self.parts.context
     }
 
-    pub(crate) fn admin(&self) -> AdminClient {
+    fn admin(&self) -> AdminClient {
         self.parts.admin()
     }
 
     /// Takes one step.
-    pub(crate) async fn take(&self, step: &Step) -> Result<(), StepError> {
+    async fn take(&self, step: &Step) -> Result<(), StepError> {
         let parts = self.parts;
         match step {
             Step::AddFinalizer => Ok(finalize::add(self.context(), parts.cluster).await?),
@@ -99,6 +122,9 @@ impl<'a> Hands<'a> {
                 self.context().forget(parts.cluster);
                 Ok(())
             }
+            Step::ApplySecrets => Box::pin(self.apply_secrets()).await,
+            Step::SetSecurityStage(stage) => Box::pin(self.set_security_stage(*stage)).await,
+            Step::Upkeep(upkeep) => Box::pin(self.upkeep(upkeep)).await,
             Step::Apply { component } => {
                 let drain = matches!(component, Component::Group(index)
                     if !self.desired.groups.contains_key(index));
@@ -195,12 +221,12 @@ impl<'a> Hands<'a> {
         Ok(())
     }
 
-    pub(super) async fn delete(&self, kind: Kind, name: &str, uid: &str) -> Result<(), StepError> {
+    async fn delete(&self, kind: Kind, name: &str, uid: &str) -> Result<(), StepError> {
         self.delete_with(kind, name, uid, PropagationPolicy::Background)
             .await
     }
 
-    pub(super) async fn delete_with(
+    async fn delete_with(
         &self,
         kind: Kind,
         name: &str,
@@ -309,7 +335,7 @@ impl<'a> Hands<'a> {
                 .write_status(&object, object.status.as_ref(), &status)
                 .await?;
         }
-        Box::pin(kept_volumes::mark(self.parts, group, false)).await?;
+        Box::pin(volumes::mark(self.parts, group, false)).await?;
         self.permit(group, ordinal, READ_WRITE).await
     }
 
@@ -473,7 +499,7 @@ impl<'a> Hands<'a> {
                 controllers.forget(&name, &[]).await?;
             }
         }
-        Box::pin(kept_volumes::mark(self.parts, group, true)).await?;
+        Box::pin(volumes::mark(self.parts, group, true)).await?;
         let uid = object.uid().unwrap_or_default();
         self.delete(Kind::BrokerGroup, &object.name_any(), &uid)
             .await

@@ -5,6 +5,8 @@ use crate::live::acls::{acl_of, ensure_access_control};
 use crate::live::declared::in_force;
 use crate::live::objects::Parts;
 use crate::live::secret::now;
+use crate::live::teams::{disable_users, granted_objects};
+use crate::resources::outcome::Outcome;
 use crate::resources::user::Account;
 use crate::security::accounts::user_info;
 use kube::ResourceExt as _;
@@ -13,7 +15,7 @@ use rmq_operator_api::User;
 
 /// Gives a new group the declared users before clients are routed to it. Objects that cannot be applied anywhere
 /// report that themselves and do not hold the group up.
-pub(crate) async fn seed(parts: Parts<'_>, master: &str) -> Result<(), String> {
+pub(super) async fn seed(parts: Parts<'_>, master: &str) -> Result<(), String> {
     if ensure_access_control(parts).is_err() {
         return Ok(());
     }
@@ -32,4 +34,13 @@ pub(crate) async fn seed(parts: Parts<'_>, master: &str) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Disables the users under a prefix, except those that the cluster's owner or a remaining grant declares.
+pub(super) async fn disable_team(parts: Parts<'_>, prefix: &str) -> Outcome {
+    let has_prefix = |user: &User| user.username().starts_with(prefix);
+    let mut spared = in_force(parts, has_prefix);
+    spared.extend(granted_objects(parts, has_prefix));
+    let is_spared = |name: &str| spared.iter().any(|user| user.username() == name);
+    disable_users(parts, &|name| name.starts_with(prefix) && !is_spared(name)).await
 }

@@ -2,19 +2,25 @@
 //!
 //! **Invariant:** whatever must outlive a deletion is written before it, so each step can be cut off and repeated.
 
-use super::{Hands, StepError};
+use super::{Executor, StepError};
 use crate::build::{HTTP_PORT_NAME, Kind};
 use crate::live::addresses::named;
+use crate::live::kept_volumes::claims;
+use crate::live::objects::Parts;
 use crate::model::{Component, ObjectId, TemporaryPhase, VolumeSeen};
 use crate::observe::page;
+use crate::runtime::context::ReconcileError;
 use k8s_openapi::api::core::v1::PersistentVolume;
+use kube::ResourceExt as _;
 use kube::api::{Api, Patch, PatchParams, PropagationPolicy};
-use rmq_operator_api::keys::{ANNOTATION_MADE_FOR, ANNOTATION_REPLACED_POD, ANNOTATION_TEMPORARY};
+use rmq_operator_api::keys::{
+    ANNOTATION_DRAINED, ANNOTATION_MADE_FOR, ANNOTATION_REPLACED_POD, ANNOTATION_TEMPORARY,
+};
 use serde_json::json;
 
 type Done = Result<(), StepError>;
 
-impl Hands<'_> {
+impl Executor<'_> {
     async fn annotate(&self, kind: Kind, name: &str, key: &str, value: Option<String>) -> Done {
         let context = self.parts.context;
         let namespace = self.parts.namespace();
@@ -167,4 +173,22 @@ impl Hands<'_> {
         self.annotate(Kind::Service, &service, ANNOTATION_REPLACED_POD, replaced)
             .await
     }
+}
+
+/// Records on every volume of a group whether it is drained.
+pub(super) async fn mark(
+    parts: Parts<'_>,
+    group: i32,
+    is_drained: bool,
+) -> Result<(), ReconcileError> {
+    let (context, value) = (parts.context, is_drained.to_string());
+    for (index, claim) in claims(parts) {
+        if index == group && claim.annotations().get(ANNOTATION_DRAINED) != Some(&value) {
+            let patch = json!({"metadata": {"annotations": {ANNOTATION_DRAINED: value}}});
+            let (kind, name) = (Kind::PersistentVolumeClaim, claim.name_any());
+            (context.writer.merge(parts.namespace(), kind, &name, &patch)).await?;
+            context.metrics.wrote("PersistentVolumeClaim");
+        }
+    }
+    Ok(())
 }

@@ -3,7 +3,6 @@
 //! **Invariant:** nothing that holds messages goes unless it was empty, or the user said that it may.
 
 use super::{Case, Invariant, Metadata, Refusal, metadata};
-use crate::model::servers::is_unused_controller_disk;
 use crate::model::{BrokerSeen, GroupSeen, GroupWanted, SetSeen, held};
 use rmq_operator_api::ScaleInPolicy;
 
@@ -159,10 +158,26 @@ impl Case<'_> {
             Invariant::I7,
             "the volume has been replaced since it was observed",
         )?;
-        if is_unused_controller_disk(self.observed, self.desired, claim) {
+        if self.is_of_former_controller(claim) {
             return Ok(());
         }
         self.goes_with_cluster()
+    }
+
+    /// Whether neither the Raft group, a pod, the StatefulSet nor the manifest has the claim's controller.
+    fn is_of_former_controller(&self, claim: &str) -> bool {
+        let seen = &self.observed.controllers;
+        let prefix = format!("data-{}-controller-", self.desired.name);
+        let Some(Ok(ordinal)) = claim.strip_prefix(&prefix).map(str::parse::<i32>) else {
+            return false;
+        };
+        // Without a leader the members are unknown, and a hibernated set has no replicas.
+        let has_left = !seen.members.is_empty() && !seen.members.contains(&ordinal);
+        let set = seen.set.as_ref();
+        has_left
+            && set.is_some_and(|set| (1..=ordinal).contains(&set.replicas))
+            && seen.pods.iter().all(|pod| pod.ordinal != ordinal)
+            && ordinal >= self.desired.controllers.target
     }
 
     /// The disk of a member that a group with replicas does not have any more, and shall not have.

@@ -1,10 +1,13 @@
-//! The invariants of the operator as predicates over what is there and what shall be done.
+//! The operator's safety rules, as predicates over the observed state, the desired state and one step.
 //!
-//! **Invariant:** no step is taken that [`check`] refuses. The plan asks it, and the shell asks it
-//! again with a fresh look right before anything that cannot be undone.
+//! **Invariant:** no step is taken that [`check`] refuses. The plan asks it, and so does the executor, which observes
+//! the cluster again before a step that cannot be undone. The guard imports nothing from the plan, so that a mistake
+//! there does not approve itself.
 
+mod access;
 mod disks;
 mod groups;
+mod holds;
 mod members;
 mod metadata;
 mod moves;
@@ -12,7 +15,7 @@ mod pods;
 
 pub(crate) use metadata::{Metadata, metadata};
 
-use crate::model::{Component, Desired, GroupSeen, Observed, Step, SwitchReason, held};
+use crate::model::{Component, Desired, Observed, Step};
 use std::fmt;
 
 /// The invariants that a step could break. The others hold by construction: failover needs no
@@ -46,6 +49,10 @@ pub enum Invariant {
     I18,
     /// Nothing is taken from a manifest that cannot be carried out.
     Manifest,
+    /// A paused cluster gets no write but its status.
+    Paused,
+    /// No server or client loses access that the manifest gives it.
+    Access,
 }
 
 /// Why a step is not taken.
@@ -73,10 +80,12 @@ pub fn check(
         step,
         before,
     };
+    case.pause()?;
     case.manifest()?;
     case.disruption()?;
     match step {
         Step::AddFinalizer
+        | Step::ApplySecrets
         | Step::PushNameServerConfig { .. }
         | Step::PushControllerConfig { .. }
         | Step::AddController { .. }
@@ -85,6 +94,8 @@ pub fn check(
         | Step::SetTemporary { .. }
         | Step::MarkDrained { .. } => Ok(()),
         Step::RemoveFinalizer => case.finalizer(),
+        Step::SetSecurityStage(stage) => case.security_stage(*stage),
+        Step::Upkeep(upkeep) => case.upkeep(upkeep),
         Step::Apply { component } => case.apply(*component),
         Step::PushBrokerConfig { keys, .. } => case.push(keys),
         Step::OpenGroup { group, ordinal } => case.open(*group, *ordinal),
@@ -177,17 +188,6 @@ impl Case<'_> {
         }
     }
 
-    /// While a manifest is not carried out, the cluster is only kept in service, or let go.
-    fn manifest(&self) -> Result<(), Refusal> {
-        if self.desired.is_let_go() || keeps_service(self.observed, self.step) {
-            return Ok(());
-        }
-        match held(self.observed, self.desired) {
-            Some(why) => self.refuse(Invariant::Manifest, why),
-            None => Ok(()),
-        }
-    }
-
     /// What holds for everything that takes something from service or cannot be undone.
     fn disruption(&self) -> Result<(), Refusal> {
         if !self.step.is_disruptive() {
@@ -233,8 +233,11 @@ impl Case<'_> {
     }
 
     fn finalizer(&self) -> Result<(), Refusal> {
+        // Nothing in a namespace that is being deleted can be protected.
+        let is_protected =
+            self.desired.deletion_blocked && !self.observed.cluster.namespace_terminating;
         self.ensure(
-            self.desired.deleting && !self.desired.deletion_blocked,
+            self.desired.deleting && !is_protected,
             Invariant::I9,
             "the cluster is protected against deletion",
         )
@@ -279,21 +282,6 @@ impl Case<'_> {
             }
         }
         Ok(())
-    }
-}
-
-/// Whether a step keeps in service what is there, and rests on no manifest.
-fn keeps_service(observed: &Observed, step: &Step) -> bool {
-    match step {
-        Step::LabelPod { .. } => true,
-        Step::SwitchOver { why, .. } => {
-            matches!(why, SwitchReason::NodeCloses | SwitchReason::DiskGoes)
-        }
-        Step::OpenGroup { group, ordinal } => {
-            let master = observed.groups.get(group).and_then(GroupSeen::master);
-            master.is_some_and(|master| master != *ordinal)
-        }
-        _ => false,
     }
 }
 

@@ -3,13 +3,15 @@
 //! The predicates are written here a second time, from the words of the invariants.
 
 use super::*;
+use crate::model::state_format::StateFormats;
 use crate::model::{
     Answer, BrokerSeen, GroupSeen, MemberKnown, ObjectId, PodSeen, RestartReason, SetSeen,
-    SwitchReason, SyncStateSeen, VolumePhase, VolumeSeen,
+    SwitchReason, SyncStateSeen, Upkeep, VolumePhase, VolumeSeen,
 };
 use crate::plan::plan;
 use crate::plan::tests::world;
 use proptest::prelude::*;
+use rmq_operator_api::{LinkStage, SecurityStage, TeamStatus};
 use rmq_types::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -385,6 +387,20 @@ proptest! {
     }
 
     #[test]
+    fn a_pause_lets_no_step_through(observed in observed(), groups in 1..4_i32) {
+        let desired = Desired { paused: true, ..desired(groups, 1, 1) };
+        let mut steps = thinkable(&observed);
+        steps.extend([
+            Step::ApplySecrets,
+            Step::SetSecurityStage(stage(LinkStage::Accept)),
+            Step::Upkeep(Upkeep::RecordStateFormats(StateFormats::default())),
+        ]);
+        for step in steps {
+            prop_assert_eq!(refusal(&observed, &desired, &step), Invariant::Paused);
+        }
+    }
+
+    #[test]
     fn a_plan_keeps_every_invariant_whatever_is_there(
         observed in observed(), groups in 1..4_i32, min in 1..3_i32, most in 1..3_i32,
     ) {
@@ -564,4 +580,42 @@ fn two_disruptive_steps_of_a_group_are_not_taken_in_one_pass() {
     assert_eq!(second.invariant, Invariant::I4);
     let label = Step::CopyMetadata { from: 1, to: 0 };
     assert!(check(&observed, &desired, &restart, &[label]).is_ok());
+}
+
+fn stage(links: LinkStage) -> SecurityStage {
+    SecurityStage {
+        links,
+        ..SecurityStage::default()
+    }
+}
+
+#[test]
+fn servers_dial_with_tls_only_after_a_handshake_and_once_all_accept_it() {
+    let desired = desired(1, 1, 1);
+    let step = Step::SetSecurityStage(stage(LinkStage::Dial));
+    let mut observed = Observed::default();
+    observed.security.status.stage = stage(LinkStage::Accept);
+    observed.security.running = vec![stage(LinkStage::Accept)];
+    assert_eq!(refusal(&observed, &desired, &step), Invariant::Access);
+    observed.security.status.verified = true;
+    assert_eq!(check(&observed, &desired, &step, &[]), Ok(()));
+    observed.security.running.push(stage(LinkStage::Disabled));
+    assert_eq!(refusal(&observed, &desired, &step), Invariant::Access);
+}
+
+#[test]
+fn only_the_users_of_a_team_that_has_lost_a_namespace_are_disabled() {
+    let desired = world::desired("teams: [{prefix: t-, namespaces: [one]}]");
+    let prefix = "t-".to_owned();
+    let mut observed = Observed::default();
+    observed.upkeep.accepted_teams.push(TeamStatus {
+        prefix: prefix.clone(),
+        namespaces: vec!["one".to_owned()],
+        ..TeamStatus::default()
+    });
+    let step = Step::Upkeep(Upkeep::DisableTeamUsers { prefix });
+    assert_eq!(refusal(&observed, &desired, &step), Invariant::Access);
+    let team = &mut observed.upkeep.accepted_teams[0];
+    team.namespaces.push("two".to_owned());
+    assert_eq!(check(&observed, &desired, &step, &[]), Ok(()));
 }

@@ -4,8 +4,7 @@
 
 use super::declared::{Stored, in_force};
 use super::objects::Parts;
-use super::secret::{self, SecretError, StoredSecret};
-use super::servers::Servers;
+use super::secret::{self, SecretError, SecretUpdate, StoredSecret};
 use crate::security::certificates::Files;
 use crate::security::files::{ADMINS, USERS_KEY};
 use crate::security::passwords::{Passwords, is_admin};
@@ -14,11 +13,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource as _, ResourceExt as _};
 use rmq_operator_api::{AclPolicy, RetainPolicy, User};
 
-pub(crate) async fn provide_users_key(
+/// The write that the key for stored passwords needs.
+pub(crate) async fn users_key_update(
     parts: Parts<'_>,
     is_in_use: bool,
-) -> Result<(), SecretError> {
-    let mut secret = StoredSecret::read(parts, parts.build().names().users_key_secret()).await?;
+) -> Result<Option<SecretUpdate<'_>>, SecretError> {
+    let secret = StoredSecret::read(parts, parts.build().names().users_key_secret()).await?;
     let mut files = secret.files();
     if !files.contains_key(USERS_KEY) {
         if is_in_use {
@@ -29,21 +29,23 @@ pub(crate) async fn provide_users_key(
         files.insert(USERS_KEY.to_owned(), random_key());
     } else if secret.is_foreign() {
         // The user has provided or restored it.
-        return Ok(());
+        return Ok(None);
     }
     let deletes_volumes = parts.cluster.spec.deletion_policy.pvc == RetainPolicy::Delete;
     let owner = parts
         .cluster
         .controller_owner_ref(&())
         .filter(|_| deletes_volumes);
-    secret.write(files, owner).await.map(drop)
+    secret.into_update(files, owner)
 }
 
-/// Gives the super users to the NameServers and controllers, which have no access to the brokers' table.
-pub(crate) async fn publish_admins(parts: Parts<'_>) -> Result<(), SecretError> {
+/// The write that gives the super users to the NameServers and controllers, which cannot read the brokers' table.
+pub(crate) async fn admins_update(
+    parts: Parts<'_>,
+) -> Result<Option<SecretUpdate<'_>>, SecretError> {
     let names = parts.build().names();
     // Read first, so that the write fails if another reconcile has published newer passwords meanwhile.
-    let mut secret = StoredSecret::read(parts, names.admins_secret()).await?;
+    let secret = StoredSecret::read(parts, names.admins_secret()).await?;
     let mut admins = Vec::new();
     for user in in_force(parts, is_admin) {
         if let Some(passwords) = passwords_of(&user, parts).await? {
@@ -51,13 +53,11 @@ pub(crate) async fn publish_admins(parts: Parts<'_>) -> Result<(), SecretError> 
         }
     }
     let files = Files::from([(ADMINS.to_owned(), serde_json::json!(admins).to_string())]);
-    if secret
-        .write(files, parts.cluster.controller_owner_ref(&()))
-        .await?
-    {
-        Servers::of(parts).refresh(&secret).await;
-    }
-    Ok(())
+    let update = secret.into_update(files, parts.cluster.controller_owner_ref(&()))?;
+    Ok(update.map(|update| SecretUpdate {
+        refreshes_pods: true,
+        ..update
+    }))
 }
 
 /// What the user's own reconcile has stored, if it has come that far.

@@ -5,22 +5,14 @@
 
 use super::objects::Parts;
 use super::workloads::{ordinal_of, pod_address};
-use crate::apply::{Applied, ApplyError, Class};
 use crate::build::config::Keys;
 use crate::build::network::BrokerPorts;
-use crate::build::{Kind, Object};
 use k8s_openapi::api::core::v1::Pod;
-use kube::{Resource as _, ResourceExt as _};
+use kube::ResourceExt as _;
+use rmq_operator_api::ListenerSpec;
 use rmq_operator_api::keys::LABEL_GROUP;
-use rmq_operator_api::{AdvertisedFrom, ListenerSpec};
 use rmq_protocol::java_properties;
-use serde_json::json;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use std::time::Duration;
-
-/// Kubernetes tells that a Service is gone before it frees the address.
-const FREED_WITHIN: Duration = Duration::from_secs(1);
 
 /// A port with which the program of a pod was started.
 fn port_of(pod: &Pod, name: &str) -> Option<i32> {
@@ -78,21 +70,6 @@ pub(crate) fn still_used(parts: Parts<'_>, index: i32) -> BTreeSet<String> {
     used
 }
 
-/// The address that the configuration files of group `index` have for a Service.
-fn written_down(parts: Parts<'_>, index: i32, service: &str) -> Option<IpAddr> {
-    let (build, names) = (parts.build(), parts.build().names());
-    let inside = build.advertised_from() == AdvertisedFrom::Service && !build.is_balanced();
-    let (pod, key) = (0..parts.members(index)).find_map(|ordinal| {
-        let pod = names.broker_pod(index, ordinal);
-        if service == names.broker_pod_replication(index, ordinal) {
-            Some((pod, "brokerIP2"))
-        } else {
-            (inside && service == pod).then_some((pod, "brokerIP1"))
-        }
-    })?;
-    in_file(parts, index, &pod, key)?.parse().ok()
-}
-
 /// What the configuration file of a pod of group `index` has for a key.
 pub(crate) fn in_file(parts: Parts<'_>, index: i32, pod: &str, key: &str) -> Option<String> {
     file(parts, index, pod)?.remove(key)
@@ -104,40 +81,4 @@ pub(crate) fn file(parts: Parts<'_>, index: i32, pod: &str) -> Option<Keys> {
     let files = maps.named(parts.namespace(), &parts.build().names().group(index))?;
     let text = files.data.as_ref()?.get(&format!("{pod}.conf"))?;
     java_properties::parse_map(text.as_bytes()).ok()
-}
-
-/// Makes a deleted Service of group `index` anew at the address that it had; none if `object` is no such
-/// Service, or if that address has been refused for [`FREED_WITHIN`]. Until then the error brings another pass.
-pub(crate) async fn restore(
-    parts: Parts<'_>,
-    index: i32,
-    object: &Object,
-) -> Result<Option<Applied>, ApplyError> {
-    let (context, namespace) = (parts.context, parts.namespace());
-
-    if object.kind != Kind::Service || parts.service(&object.name).is_some() {
-        return Ok(None);
-    }
-    let Some(address) = written_down(parts, index, &object.name) else {
-        return Ok(None);
-    };
-    // The hash stays that of the Service as it is built, which is then found to be the same.
-    let mut placed = object.clone();
-    placed.value["spec"]["clusterIP"] = json!(address.to_string());
-    let about = parts.cluster.object_ref(&());
-    let (refusals, name) = (&context.refused_addresses, object.name.clone());
-    match context.ensure(namespace, &placed, &about).await {
-        Ok(applied) => {
-            refusals.forget(&name, address);
-            Ok(Some(applied))
-        }
-        Err(error) if error.class() != Class::Permanent => Err(error),
-        Err(_) if refusals.note(&name, address) < FREED_WITHIN => {
-            Err(ApplyError::AddressHeld { name, address })
-        }
-        Err(error) => {
-            tracing::warn!(%address, %error, "the API server rejected the Service's previous address");
-            Ok(None)
-        }
-    }
 }

@@ -1,9 +1,10 @@
 //! The client with which the operator reaches a cluster's servers.
 
+use super::address_map;
 use super::objects::Parts;
-use super::secret::now;
-use super::{address_map, certificates};
+use super::secret::{SecretError, StoredSecret, now};
 use crate::runtime::context::key;
+use crate::security::certificates::Material;
 use rmq_admin::AdminClient;
 use rmq_operator_api::LinkStage;
 
@@ -23,7 +24,7 @@ impl Parts<'_> {
     pub(crate) async fn identified_admin(self) -> AdminClient {
         if self.dials_tls()
             && self.context.admin.identity(&key(self.cluster)).is_none()
-            && let Err(error) = Box::pin(certificates::load(self, now())).await
+            && let Err(error) = Box::pin(load_identity(self, now())).await
         {
             tracing::warn!(%error, "cannot load the operator's certificate");
         }
@@ -33,4 +34,33 @@ impl Parts<'_> {
     fn dials_tls(self) -> bool {
         self.build().stage().links >= LinkStage::Dial
     }
+}
+
+/// Reads the servers' Secret and makes it the operator's own identity toward the cluster.
+pub(crate) async fn load_identity(
+    parts: Parts<'_>,
+    now: i64,
+) -> Result<(StoredSecret<'_>, Option<Material>), SecretError> {
+    let names = parts.build().names();
+    let secret = StoredSecret::read(parts, names.peer_secret()).await?;
+    let material = Material::read(&secret.files(), &names.peer_name(), now).ok();
+    if let Some(material) = &material {
+        identify(parts, &secret, material)?;
+    }
+    Ok((secret, material))
+}
+
+fn identify(
+    parts: Parts<'_>,
+    secret: &StoredSecret<'_>,
+    material: &Material,
+) -> Result<(), SecretError> {
+    let peer_name = parts.build().names().peer_name();
+    let identified = parts
+        .context
+        .admin
+        .identify(&key(parts.cluster), secret.version(), || {
+            material.peer(&peer_name)
+        });
+    identified.map_err(|error| secret.unusable(error))
 }

@@ -4,32 +4,11 @@
 //! group accepts a send, and `true` only once its messages were drained or given up.
 
 use super::objects::Parts;
-use crate::build::Kind;
-use crate::runtime::context::ReconcileError;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use rmq_operator_api::keys::{ANNOTATION_DRAINED, LABEL_GROUP};
-use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// Records on every volume of a group whether it is drained.
-pub(crate) async fn mark(
-    parts: Parts<'_>,
-    group: i32,
-    is_drained: bool,
-) -> Result<(), ReconcileError> {
-    let (context, value) = (parts.context, is_drained.to_string());
-    for (index, claim) in claims(parts) {
-        if index == group && claim.annotations().get(ANNOTATION_DRAINED) != Some(&value) {
-            let patch = json!({"metadata": {"annotations": {ANNOTATION_DRAINED: value}}});
-            let (kind, name) = (Kind::PersistentVolumeClaim, claim.name_any());
-            (context.writer.merge(parts.namespace(), kind, &name, &patch)).await?;
-            context.metrics.wrote("PersistentVolumeClaim");
-        }
-    }
-    Ok(())
-}
 
 /// The volumes that may hold messages and that no group serves, each after the index of its group.
 pub(crate) fn undrained(parts: Parts<'_>) -> BTreeSet<(i32, String)> {
@@ -48,7 +27,7 @@ pub(crate) fn undrained(parts: Parts<'_>) -> BTreeSet<(i32, String)> {
         .collect()
 }
 
-fn claims(parts: Parts<'_>) -> Vec<(i32, Arc<PersistentVolumeClaim>)> {
+pub(crate) fn claims(parts: Parts<'_>) -> Vec<(i32, Arc<PersistentVolumeClaim>)> {
     let all = &parts.context.stores.claims;
     all.of_cluster(parts.namespace(), &parts.cluster.name_any())
         .into_iter()

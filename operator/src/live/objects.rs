@@ -6,20 +6,18 @@
 
 use super::workloads::{claim_template, ordinal_of, pod_address};
 use super::{addresses, owners};
-use crate::apply::Applied;
 use crate::build::config::LEARNER;
 use crate::build::owners::OwnersFile;
 use crate::build::{Build, GroupFacts, Kind, Object};
 use crate::model::{
     Component, ObjectsState, Temporary, TemporaryPhase, candidates_now, members_now,
 };
-use crate::runtime::context::{Context, ReconcileError};
+use crate::runtime::context::Context;
 use crate::runtime::scope::Found;
 use crate::spec::ha_keys;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::api::PropagationPolicy;
 use kube::{Resource as _, ResourceExt as _};
 use rmq_operator_api::keys::ANNOTATION_TEMPORARY;
 use rmq_operator_api::{AdvertisedFrom, BrokerGroup, RocketMQCluster};
@@ -375,59 +373,9 @@ impl<'a> Parts<'a> {
         state
     }
 
-    /// Applies what is missing or differs, and removes what nobody wants any more.
-    pub(crate) async fn apply(
-        self,
-        component: Component,
-        drain: bool,
-    ) -> Result<usize, ReconcileError> {
-        let part = self.wanted(component, drain);
-        let about = self.cluster.object_ref(&());
-        // A Service that goes may hold the NodePort of one that comes.
-        let (services, others): (Vec<_>, Vec<_>) = self
-            .surplus(&part, &self.made())
-            .into_iter()
-            .partition(|(kind, ..)| *kind == Kind::Service);
-        let mut writes = services.len() + others.len();
-        self.remove(&services).await?;
-        for object in &part.objects {
-            let restored = match component {
-                Component::Group(index) => {
-                    Box::pin(addresses::restore(self, index, object)).await?
-                }
-                _ => None,
-            };
-            let applied = match restored {
-                Some(applied) => applied,
-                None => {
-                    self.context
-                        .ensure(self.namespace(), object, &about)
-                        .await?
-                }
-            };
-            writes += usize::from(applied != Applied::Unchanged);
-        }
-        self.remove(&others).await?;
-        if let Some(missing) = part.missing {
-            tracing::debug!(cluster = self.cluster.name_any(), %component, missing, "waiting for a dependency");
-        }
-        Ok(writes)
-    }
-
-    async fn remove(self, surplus: &[(Kind, String, String)]) -> Result<(), ReconcileError> {
-        for (kind, name, uid) in surplus {
-            let background = PropagationPolicy::Background;
-            self.context
-                .writer
-                .delete(self.namespace(), *kind, name, uid, background)
-                .await?;
-        }
-        Ok(())
-    }
-
     /// Objects of the part's owner that are not wanted. Objects of the cluster itself belong to several
     /// parts, so those of all of them count as wanted.
-    fn surplus(self, part: &Part, made: &Made) -> Vec<(Kind, String, String)> {
+    pub(crate) fn surplus(self, part: &Part, made: &Made) -> Vec<(Kind, String, String)> {
         let mut wanted: BTreeSet<(Kind, String)> = part
             .objects
             .iter()

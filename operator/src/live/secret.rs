@@ -34,6 +34,16 @@ pub(crate) struct StoredSecret<'a> {
     live: Option<Secret>,
 }
 
+/// A write of a Secret that is due.
+pub(crate) struct SecretUpdate<'a> {
+    pub(crate) stored: StoredSecret<'a>,
+    pub(crate) edited: Secret,
+    /// Whether running servers should load the change at once.
+    pub(crate) refreshes_pods: bool,
+    /// The text of the `CertificatesChanged` event, if the change is worth one.
+    pub(crate) event: Option<String>,
+}
+
 impl<'a> StoredSecret<'a> {
     pub(crate) async fn read(parts: Parts<'a>, name: String) -> Result<Self, SecretError> {
         Self::read_in(parts, parts.namespace(), name).await
@@ -93,6 +103,32 @@ impl<'a> StoredSecret<'a> {
         files: Files,
         owner: Option<OwnerReference>,
     ) -> Result<bool, SecretError> {
+        match self.edited(files, owner)? {
+            Some(secret) => self.put(&secret).await,
+            None => Ok(false),
+        }
+    }
+
+    /// The write that would give it these values and this owner; none if it has them.
+    pub(crate) fn into_update(
+        self,
+        files: Files,
+        owner: Option<OwnerReference>,
+    ) -> Result<Option<SecretUpdate<'a>>, SecretError> {
+        let edited = self.edited(files, owner)?;
+        Ok(edited.map(|edited| SecretUpdate {
+            stored: self,
+            edited,
+            refreshes_pods: false,
+            event: None,
+        }))
+    }
+
+    fn edited(
+        &self,
+        files: Files,
+        owner: Option<OwnerReference>,
+    ) -> Result<Option<Secret>, SecretError> {
         if self.is_foreign() {
             return Err(
                 self.unusable("it exists, but the operator did not create it: rename or delete it")
@@ -108,11 +144,13 @@ impl<'a> StoredSecret<'a> {
             .into_iter()
             .map(|(key, text)| (key, ByteString(text.into_bytes())));
         secret.data = Some(data.collect());
-        if self.live.as_ref() == Some(&secret) {
-            return Ok(false);
-        }
+        Ok((self.live.as_ref() != Some(&secret)).then_some(secret))
+    }
+
+    /// Returns whether it replaced an existing Secret.
+    pub(crate) async fn put(&mut self, secret: &Secret) -> Result<bool, SecretError> {
         let context = self.parts.context;
-        let written = Box::pin(context.writer.put_secret(&self.namespace, &secret)).await?;
+        let written = Box::pin(context.writer.put_secret(&self.namespace, secret)).await?;
         context.metrics.wrote("Secret");
         Ok(self.live.replace(written).is_some())
     }

@@ -1,7 +1,7 @@
 //! The teams of a running cluster: their objects, their usage and their users.
 
 use super::acls::ensure_access_control;
-use super::declared::{Stored, in_force, objects, rank};
+use super::declared::{Stored, objects, rank};
 use super::masters::{every_master, on_every_master};
 use super::objects::Parts;
 use crate::resources::outcome::Outcome;
@@ -9,7 +9,7 @@ use crate::resources::user::disable_at;
 use crate::runtime::context::key;
 use crate::teams::inventory::Inventory;
 use crate::teams::{AdmissionError, Declared, grants};
-use rmq_operator_api::{TeamStatus, User, team_problems};
+use rmq_operator_api::TeamStatus;
 use std::sync::Arc;
 use tokio::sync::OwnedMutexGuard;
 
@@ -81,35 +81,6 @@ pub(crate) async fn statuses(parts: Parts<'_>) -> Vec<TeamStatus> {
         });
     }
     statuses
-}
-
-/// Brings `status.teams` up to date: accepts new grants, and disables the users of withdrawn ones.
-pub(crate) async fn align(parts: Parts<'_>, teams: &mut Vec<TeamStatus>) {
-    let cluster = parts.cluster;
-    if cluster.is_paused() || !team_problems(cluster).is_empty() {
-        return;
-    }
-    let mut withdrawn = std::mem::replace(teams, statuses(parts).await);
-    for grant in &cluster.spec.teams {
-        let stays = |namespace: &String| grant.namespaces.contains(namespace);
-        withdrawn.retain(|team| team.prefix != grant.prefix || !team.namespaces.iter().all(stays));
-    }
-    for mut team in withdrawn {
-        let outcome = Box::pin(disable_team(parts, &team.prefix)).await;
-        if let Err(why) = outcome.into_complete() {
-            team.message = Some(format!("withdrawn, but still enabled on {why:.200}"));
-            teams.push(team);
-        }
-    }
-}
-
-/// Disables the users under a prefix, except those that the cluster's owner or a remaining grant declares.
-async fn disable_team(parts: Parts<'_>, prefix: &str) -> Outcome {
-    let has_prefix = |user: &User| user.username().starts_with(prefix);
-    let mut spared = in_force(parts, has_prefix);
-    spared.extend(granted_objects(parts, has_prefix));
-    let is_spared = |name: &str| spared.iter().any(|user| user.username() == name);
-    disable_users(parts, &|name| name.starts_with(prefix) && !is_spared(name)).await
 }
 
 /// Disables the `selected` users on every master. Super users are never disabled.

@@ -14,7 +14,7 @@ use rmq_operator_api::keys::{
 use rmq_operator_api::{
     AckPolicy, AutoExpandSpec, BrokersSpec, ClusterRestoreStatus, ControllerStorageSpec,
     GroupRestoreStatus, MasterUpdate, ReadMode, RetainPolicy, RocketMQCluster, RocketMQClusterSpec,
-    ScaleInPolicy, UpdateType,
+    ScaleInPolicy, TeamGrant, UpdateType, team_problems,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,6 +72,14 @@ pub struct Desired {
     pub restore: Option<Box<ClusterRestoreStatus>>,
     /// The Secret that the migrating groups mount.
     pub migration_secret: Option<String>,
+    /// The cluster's name in routes.
+    pub cluster_name: String,
+    /// The manifest for the archive. It names the running groups, so it is known only once they are observed.
+    pub archive_manifest: Option<String>,
+    /// Whether the spec has `defaultUserQuota`.
+    pub has_default_quota: bool,
+    /// `spec.teams`; none if it is invalid.
+    pub teams: Option<Vec<TeamGrant>>,
 }
 
 /// The controllers that shall be.
@@ -247,22 +255,7 @@ impl Desired {
             })
             .collect();
         Self {
-            name_servers: NameServersWanted {
-                replicas: if spec.operation.hibernated {
-                    0
-                } else {
-                    spec.own_name_servers()
-                },
-                addresses,
-                live_config: live(&spec.name_server.config, name_server),
-                managed_defaults: BTreeMap::new(),
-                storage: spec
-                    .name_server
-                    .storage
-                    .clone()
-                    .map(Storage::from)
-                    .unwrap_or_default(),
-            },
+            name_servers: name_servers(spec, addresses, name_server),
             controllers: controllers(spec),
             proxies: spec
                 .proxy
@@ -313,6 +306,12 @@ impl Desired {
             master_zone: spec.brokers.placement.master_zone.clone(),
             incarnation: spec.archive.as_ref().map(|_| incarnation(cluster)),
             restore: cluster.status.as_ref().and_then(|it| it.restore.clone()),
+            cluster_name: cluster.cluster_name().to_owned(),
+            archive_manifest: None,
+            has_default_quota: spec.default_user_quota.is_some(),
+            teams: team_problems(cluster)
+                .is_empty()
+                .then(|| spec.teams.clone()),
             migration_secret: migrate::secret(cluster).map(str::to_owned),
             name,
             namespace: (cluster.metadata.namespace.as_deref().unwrap_or("default")).to_owned(),
@@ -352,6 +351,13 @@ impl Desired {
         self.deleting && !self.deletion_blocked
     }
 
+    /// The grants to put in force; none while those in the status stay as they are.
+    #[must_use]
+    pub fn grants(&self) -> Option<&[TeamGrant]> {
+        let applies = !self.paused && !self.is_let_go();
+        self.teams.as_deref().filter(|_| applies)
+    }
+
     /// The list that brokers get, in the form they take.
     #[must_use]
     pub fn name_server_list(&self) -> String {
@@ -363,6 +369,29 @@ impl From<ControllerStorageSpec> for Storage {
     fn from(ControllerStorageSpec { class, size }: ControllerStorageSpec) -> Self {
         let bytes = size.bytes();
         Self { class, bytes }
+    }
+}
+
+fn name_servers(
+    spec: &RocketMQClusterSpec,
+    addresses: Vec<String>,
+    classify: Classify<'_>,
+) -> NameServersWanted {
+    NameServersWanted {
+        replicas: if spec.operation.hibernated {
+            0
+        } else {
+            spec.own_name_servers()
+        },
+        addresses,
+        live_config: live(&spec.name_server.config, classify),
+        managed_defaults: BTreeMap::new(),
+        storage: spec
+            .name_server
+            .storage
+            .clone()
+            .map(Storage::from)
+            .unwrap_or_default(),
     }
 }
 

@@ -16,9 +16,11 @@ mod moves;
 pub mod observed;
 pub mod pod;
 mod security;
-pub(crate) mod servers;
+mod servers;
+pub mod state_format;
 pub mod step;
 pub mod units;
+mod upkeep;
 pub mod volume;
 pub mod window;
 
@@ -42,4 +44,5 @@ pub use rmq_admin::Risk;
 pub use security::{Obstacle, SecuritySeen};
 pub(crate) use servers::Servers;
 pub use step::{Component, ObjectId, RestartReason, Step, SwitchReason, Wait, WaitKind};
+pub use upkeep::{DefaultQuotaSeen, MasterQuota, ScratchVolumes, Upkeep, UpkeepSeen};
 pub use volume::{VolumePhase, VolumeSeen};

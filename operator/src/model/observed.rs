@@ -54,6 +54,8 @@ pub struct Observed {
     pub archive: super::ArchiveSeen,
     /// The migration, besides what each group says.
     pub migration: super::MigrationSeen,
+    /// Records and accounts.
+    pub upkeep: super::UpkeepSeen,
     /// The broker groups that exist in any form, by index.
     pub groups: BTreeMap<i32, GroupSeen>,
 }
@@ -65,6 +67,8 @@ pub struct ClusterSeen {
     pub uid: String,
     /// Whether our finalizer is on it.
     pub has_finalizer: bool,
+    /// Whether its namespace is being deleted. That is checked only while its own deletion is blocked.
+    pub namespace_terminating: bool,
     /// Disks of controllers and NameServers.
     pub volumes: Vec<VolumeSeen>,
     /// PVCs that were never drained and that no group serves, each after the index of its group.

@@ -2,14 +2,25 @@
 //!
 //! **Invariant:** holds no key or password.
 
-use crate::security::stage::describe;
-use rmq_operator_api::{SecurityStage, SecurityStatus};
+use super::Desired;
+use crate::security::stage::{self, describe};
+use rmq_operator_api::{LinkStage, SecurityStage, SecurityStatus};
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecuritySeen {
     /// The current stage and certificates.
     pub status: SecurityStatus,
+    /// The stage in the stored status. It differs from the current one if the status was lost.
+    pub stored: SecurityStage,
+    /// The stage of every server pod, and of every template from which one could start.
+    pub running: Vec<SecurityStage>,
+    /// Whether nothing of the cluster exists yet, so that it can start at any stage.
+    pub is_new: bool,
+    /// Whether all server pods are ready.
+    pub servers_ready: bool,
+    /// Whether a Secret or the Certificate is missing or due for a change.
+    pub secrets_outdated: bool,
     /// The final stage.
     pub target: SecurityStage,
     /// Whether some pod still has another stage.
@@ -45,6 +56,32 @@ impl Obstacle {
 }
 
 impl SecuritySeen {
+    /// Whether the servers have TLS between them, or are to get it.
+    pub(crate) fn uses_tls(&self) -> bool {
+        self.status.stage.links.max(self.target.links) != LinkStage::Disabled
+    }
+
+    /// Whether the operator keeps the Secrets current. A mistake elsewhere in the manifest must not let the
+    /// certificate of a running cluster expire.
+    pub(crate) fn manages_secrets(&self, desired: &Desired) -> bool {
+        self.uses_tls()
+            && !desired.paused
+            && !desired.is_let_go()
+            && (!desired.faulty || self.status.verified)
+    }
+
+    /// The stage of the next rollout; none while the last one is incomplete.
+    pub(crate) fn next_stage(&self) -> Option<SecurityStage> {
+        let current = self.status.stage;
+        let next = stage::next(current, self.target);
+        // Pods that are at `next` already are those that a change which is now taken back never reached.
+        let is_rolled_out = self
+            .running
+            .iter()
+            .all(|stage| *stage == current || *stage == next);
+        is_rolled_out.then_some(next)
+    }
+
     /// Whether the cluster runs without TLS because its image has none and its manifest asks for none.
     #[must_use]
     pub fn keeps_plain_image(&self) -> bool {

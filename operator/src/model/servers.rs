@@ -65,22 +65,3 @@ impl<'a> Servers<'a> {
                 .is_none_or(|volume| volume.phase != VolumePhase::Bound)
     }
 }
-
-/// Whether a claim is that of a controller that is not there any more.
-pub(crate) fn is_unused_controller_disk(
-    observed: &Observed,
-    desired: &Desired,
-    claim: &str,
-) -> bool {
-    let seen = &observed.controllers;
-    let of = claim.strip_prefix(&format!("data-{}-controller-", desired.name));
-    let ordinal = of.and_then(|ordinal| ordinal.parse::<i32>().ok());
-    let running = seen.set.as_ref().map_or(i32::MAX, |set| set.replicas);
-    running > 0
-        && !seen.members.is_empty()
-        && ordinal.is_some_and(|ordinal| {
-            ordinal >= running.max(desired.controllers.target)
-                && !seen.members.contains(&ordinal)
-                && !seen.pods.iter().any(|pod| pod.ordinal == ordinal)
-        })
-}

@@ -3,7 +3,9 @@
 //! **Invariant:** a step names everything it touches, with the UID of whatever it deletes, and can be
 //! taken twice or by two operators at once without harm.
 
-use super::{Observed, PodSeen, SetSeen, TemporaryPhase, VolumeSeen};
+use super::{Observed, PodSeen, SetSeen, TemporaryPhase, Upkeep, VolumeSeen};
+use crate::security::stage::describe;
+use rmq_operator_api::SecurityStage;
 use rmq_types::Timestamp;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -159,6 +161,12 @@ pub enum Step {
     AddFinalizer,
     /// Take our finalizer from the cluster: nothing of it is left to clean up.
     RemoveFinalizer,
+    /// Write the Secrets and the Certificate that are missing or due for a change.
+    ApplySecrets,
+    /// Store the security stage in the status, from which pod templates are built.
+    SetSecurityStage(SecurityStage),
+    /// Keep a record or an account current.
+    Upkeep(Upkeep),
     /// Apply every object of a part that is missing or differs.
     Apply {
         /// The part.
@@ -414,7 +422,7 @@ impl Step {
     /// Whether it rests on what may have changed since the plan was made, so that the guard has to
     /// see a fresh look right before: what cannot be undone, and the opening of a group.
     #[must_use]
-    pub const fn needs_fresh_look(&self) -> bool {
+    pub const fn needs_fresh_state(&self) -> bool {
         self.is_disruptive() || matches!(self, Self::OpenGroup { .. })
     }
 
@@ -422,16 +430,25 @@ impl Step {
     /// a quota may refuse that for ever.
     #[must_use]
     pub const fn holds_up_others(&self) -> bool {
-        !matches!(self, Self::GrowVolume { .. })
+        !matches!(self, Self::GrowVolume { .. } | Self::Upkeep(_))
+    }
+
+    /// Whether it is [`Upkeep`].
+    #[must_use]
+    pub const fn is_upkeep(&self) -> bool {
+        matches!(self, Self::Upkeep(_))
     }
 
     /// The part that it touches.
     #[must_use]
     pub const fn component(&self) -> Component {
         match self {
-            Self::AddFinalizer | Self::RemoveFinalizer | Self::DeleteOwnVolume { .. } => {
-                Component::Shared
-            }
+            Self::AddFinalizer
+            | Self::RemoveFinalizer
+            | Self::ApplySecrets
+            | Self::SetSecurityStage(_)
+            | Self::Upkeep(_)
+            | Self::DeleteOwnVolume { .. } => Component::Shared,
             Self::Apply { component }
             | Self::RestartPod { component, .. }
             | Self::GrowVolume { component, .. }
@@ -467,6 +484,9 @@ impl fmt::Display for Step {
         match self {
             Self::AddFinalizer => f.write_str("add the finalizer to the cluster"),
             Self::RemoveFinalizer => f.write_str("remove the finalizer from the cluster"),
+            Self::ApplySecrets => f.write_str("apply the Secrets"),
+            Self::SetSecurityStage(stage) => write!(f, "set security to {}", describe(*stage)),
+            Self::Upkeep(upkeep) => fmt::Display::fmt(upkeep, f),
             Self::Apply { component } => write!(f, "apply objects of {component}"),
             Self::PushNameServerConfig { address, keys } => {
                 write!(f, "send {} to NameServer {address}", names(keys))

@@ -1,7 +1,7 @@
-//! One look at a cluster: from what the watches know, and from what its parts say.
+//! Reads the state of a cluster from the watches' caches and from its servers.
 //!
-//! **Invariant:** reads only. What the watches hold costs no request; brokers and NameServers are
-//! asked at once, each with a deadline, so that a look ends in bounded time whatever is broken.
+//! **Invariant:** it only reads. The caches cost no request, and servers are asked concurrently, each with a deadline,
+//! so that observing ends in bounded time whatever is broken.
 
 pub(crate) mod archive;
 mod ask;
@@ -14,9 +14,14 @@ mod placement;
 pub(crate) mod readers;
 mod refused;
 mod replicas;
+mod scratch_volumes;
+pub(crate) mod security;
+pub(crate) mod state_format;
 mod stranded;
 pub(crate) mod tables;
+pub(crate) mod upkeep;
 
+use crate::apply::ApplyError;
 use crate::build::HTTP_PORT_NAME;
 use crate::build::labels::Component as BuildComponent;
 use crate::live::addresses::{broker_address, named};
@@ -25,9 +30,9 @@ use crate::live::workloads::{claim_template, is_of, is_over, ordinal_of, socket_
 use crate::live::{kept_volumes, topics};
 use crate::model::units::timestamp;
 use crate::model::{
-    Answer, ArchiveSeen, ClusterSeen, Component, ControllersSeen, GroupSeen, MigrationSeen,
-    NameServersSeen, Observed, PodSeen, ProxiesSeen, SecuritySeen, SetSeen, Storage, StuckReason,
-    VolumeSeen,
+    Answer, ArchiveSeen, ClusterSeen, Component, ControllersSeen, Desired, GroupSeen,
+    MigrationSeen, NameServersSeen, Observed, PodSeen, ProxiesSeen, SecuritySeen, SetSeen, Storage,
+    StuckReason, UpkeepSeen, VolumeSeen,
 };
 use crate::runtime::nodes;
 use crate::spec::ha_keys;
@@ -65,8 +70,30 @@ struct Sight {
     made: Made,
 }
 
-/// Looks at a cluster.
-pub(crate) async fn look(parts: Parts<'_>) -> Observed {
+/// All that the plan and the status need. The first round of the reconcile has observed `security`.
+pub(crate) async fn everything(
+    parts: Parts<'_>,
+    desired: &Desired,
+    security: SecuritySeen,
+) -> Box<Observed> {
+    let mut observed = Box::new(Box::pin(cluster(parts)).await);
+    observed.security = security;
+    observed.archive = Box::pin(archive::look(parts, &observed)).await;
+    observed.migration = Box::pin(migration::look(parts, &observed)).await;
+    observed.upkeep = Box::pin(upkeep::read(parts, &observed, desired)).await;
+    backlog::steady(parts, &mut observed);
+    observed
+}
+
+/// Whether the cluster's namespace is being deleted. A dry run shows that without the right to read namespaces.
+pub(crate) async fn namespace_terminating(parts: Parts<'_>) -> Result<bool, ApplyError> {
+    let unused = format!("{}-deletion", parts.cluster.name_any());
+    let writer = &parts.context.writer;
+    writer.namespace_ends(parts.namespace(), &unused).await
+}
+
+/// The objects and the servers, which is what the guard needs before a disruptive step.
+pub(crate) async fn cluster(parts: Parts<'_>) -> Observed {
     let mut observed = Box::pin(seen(parts)).await;
     refused::add(parts, &mut observed).await;
     Box::pin(migration::add(parts, &mut observed)).await;
@@ -171,6 +198,7 @@ async fn seen(parts: Parts<'_>) -> Observed {
         security: SecuritySeen::default(),
         archive: ArchiveSeen::default(),
         migration: MigrationSeen::default(),
+        upkeep: UpkeepSeen::default(),
         outside: outside::look(parts, &sight.pods),
         listeners: placement::endpoints(parts, &sight.pods),
         groups,
@@ -182,6 +210,7 @@ fn shared(parts: Parts<'_>, sight: &Sight) -> ClusterSeen {
     ClusterSeen {
         uid: cluster.uid().unwrap_or_default(),
         has_finalizer: cluster.finalizers().iter().any(|f| f == FINALIZER_CLUSTER),
+        namespace_terminating: false,
         volumes: own_volumes(sight),
         undrained_volumes: kept_volumes::undrained(parts),
         missing_kinds: parts.missing_kinds(),

@@ -6,8 +6,9 @@
 use super::Draft;
 use super::name_servers::different;
 use super::roll::{away, held, held_by, may_go_now, restart, soaking};
-use crate::model::servers::is_unused_controller_disk;
-use crate::model::{Component, ObjectsState, PodSeen, RestartReason, Step, VolumeSeen, WaitKind};
+use crate::model::{
+    Component, Desired, ObjectsState, Observed, PodSeen, RestartReason, Step, VolumeSeen, WaitKind,
+};
 
 pub(super) fn plan(draft: &mut Draft<'_>) {
     let seen = &draft.observed.controllers;
@@ -69,9 +70,7 @@ fn members(draft: &mut Draft<'_>) {
 fn unused<'a>(draft: &Draft<'a>) -> Option<&'a VolumeSeen> {
     let observed = draft.observed;
     let mut volumes = observed.cluster.volumes.iter();
-    volumes.find(|volume| {
-        !volume.deleting && is_unused_controller_disk(observed, draft.desired, &volume.name)
-    })
+    volumes.find(|volume| !volume.deleting && is_unused(observed, draft.desired, &volume.name))
 }
 
 /// Whether brokers would find a leader among the controllers that they need.
@@ -160,4 +159,19 @@ pub(super) fn roll(draft: &mut Draft<'_>) -> bool {
     let why = RestartReason::of(pod);
     draft.step(restart(component, pod, why));
     true
+}
+
+/// Whether a claim is that of a controller that is not there any more.
+fn is_unused(observed: &Observed, desired: &Desired, claim: &str) -> bool {
+    let seen = &observed.controllers;
+    let of = claim.strip_prefix(&format!("data-{}-controller-", desired.name));
+    let ordinal = of.and_then(|ordinal| ordinal.parse::<i32>().ok());
+    let running = seen.set.as_ref().map_or(i32::MAX, |set| set.replicas);
+    running > 0
+        && !seen.members.is_empty()
+        && ordinal.is_some_and(|ordinal| {
+            ordinal >= running.max(desired.controllers.target)
+                && !seen.members.contains(&ordinal)
+                && !seen.pods.iter().any(|pod| pod.ordinal == ordinal)
+        })
 }

@@ -19,7 +19,9 @@ mod name_servers;
 mod placement;
 mod restore;
 pub mod roll;
+pub(crate) mod security;
 pub mod stand_in;
+mod upkeep;
 mod volumes;
 
 use crate::guard;
@@ -42,10 +44,16 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Nothing to do and nothing waited for.
+    /// The first step that is not upkeep.
+    #[must_use]
+    pub fn first_change(&self) -> Option<&Step> {
+        self.steps.iter().find(|step| !step.is_upkeep())
+    }
+
+    /// Nothing to do but upkeep, and nothing waited for.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.steps.is_empty() && self.waits.is_empty()
+        self.first_change().is_none() && self.waits.is_empty()
     }
 }
 
@@ -58,24 +66,33 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
         now,
         plan: Plan::default(),
     };
-    if !observed.fresh {
-        return draft.plan;
+    if observed.fresh {
+        upkeep::before_changes(&mut draft);
+        changes(&mut draft);
+        upkeep::after_changes(&mut draft);
     }
+    draft.plan
+}
+
+/// Every step but upkeep.
+fn changes(draft: &mut Draft<'_>) {
+    let observed = draft.observed;
+    let desired = draft.desired;
     // A pause keeps no cluster that somebody lets go: it would stay for ever, half deleted.
     if desired.is_let_go() {
-        delete::plan(&mut draft);
-        return draft.plan;
+        delete::plan(draft);
+        return;
     }
     if desired.paused {
-        return draft.plan;
+        return;
     }
     if let Some(why) = held(observed, desired) {
         if !desired.faulty {
             // The status names faults by itself.
             draft.wait(Component::Shared, None, WaitKind::Approval, &why);
         }
-        care::plan(&mut draft);
-        return draft.plan;
+        care::plan(draft);
+        return;
     }
     if desired.deletion_blocked {
         let reason = "deletionPolicy.protect is true: set it to false, or set the annotation \
@@ -98,31 +115,30 @@ pub fn plan(observed: &Observed, desired: &Desired, now: Timestamp) -> Plan {
         let reason = format!("the {kind} CRD is not installed: install it or change spec.{field}");
         draft.wait(Component::Shared, None, WaitKind::Config, &reason);
     }
-    balancers(&mut draft);
-    name_servers::plan(&mut draft);
-    controllers::plan(&mut draft);
-    moves::servers::plan(&mut draft, Component::NameServers);
-    moves::servers::plan(&mut draft, Component::Controllers);
+    balancers(draft);
+    name_servers::plan(draft);
+    controllers::plan(draft);
+    moves::servers::plan(draft, Component::NameServers);
+    moves::servers::plan(draft, Component::Controllers);
     for index in desired.groups.keys() {
-        group::plan(&mut draft, *index);
+        group::plan(draft, *index);
     }
     let surplus = observed
         .groups
         .keys()
         .filter(|index| !desired.groups.contains_key(index));
     for index in surplus {
-        moves::abandon(&mut draft, *index);
-        drain::plan(&mut draft, *index);
+        moves::abandon(draft, *index);
+        drain::plan(draft, *index);
     }
     if !desired.hibernated {
-        roll::plan(&mut draft);
+        roll::plan(draft);
     }
-    proxies(&mut draft);
+    proxies(draft);
     if let Some(reason) = observed.security.pending() {
         draft.wait(Component::Shared, None, WaitKind::Security, &reason);
     }
-    master_zone::plan(&mut draft);
-    draft.plan
+    master_zone::plan(draft);
 }
 
 /// Only a cloud gives their addresses; where there is none, this is all that tells why nothing comes.

@@ -1,4 +1,4 @@
-//! What the kinds that live on brokers have in common: the cluster they name, its brokers, their
+//! What the kinds that live on brokers have in common: the cluster they name, their
 //! condition, their finalizer.
 //!
 //! **Invariant:** an object is applied to the brokers of groups that are there now; each look goes

@@ -88,7 +88,7 @@ pub(crate) struct Report<D> {
 pub(crate) trait BrokerResource: Stored {
     /// What messages call the thing on the brokers.
     const NOUN: &'static str;
-    /// [`Declared::stored_name`], validated.
+    /// The name on the brokers, validated.
     type Name: Send + Sync;
     /// What the kind's status shows besides the [`Outcome`].
     type Details: Send;

@@ -4,7 +4,8 @@
 //! applications can be given their credentials first.
 
 use super::lifecycle::{BrokerResource, Report, Target};
-use crate::live::accounts::publish_admins;
+use crate::execute::security::write_secret;
+use crate::live::accounts::admins_update;
 use crate::live::acls::{acl_of, ensure_access_control};
 use crate::live::masters::on_every_master;
 use crate::live::objects::Parts;
@@ -72,8 +73,10 @@ impl BrokerResource for User {
             Ok(())
         })
         .await;
-        if is_admin(self) {
-            Box::pin(publish_admins(parts)).await?;
+        if is_admin(self)
+            && let Some(update) = Box::pin(admins_update(parts)).await?
+        {
+            Box::pin(write_secret(parts, update)).await?;
         }
         if outcome.failed.is_empty() {
             let is_rotated = credentials.passwords.confirm(self, now);

@@ -1,8 +1,8 @@
 //! What brokers said of all their consumer groups a moment ago: an older broker sends its whole table,
 //! although each `ConsumerGroup` asks about one line of it. Their quotas are kept in the same way.
 //!
-//! **Invariant:** a table is never used for longer than [`KEPT`], and all of them together have at most
-//! [`GROUPS_MAX`] lines. Whoever changes a group asks its broker anew, or notes the change.
+//! **Invariant:** a table is never used for longer than `KEPT`, and all of them together have at most
+//! `GROUPS_MAX` lines. Whoever changes a group asks its broker anew, or notes the change.
 
 use parking_lot::Mutex;
 use rmq_admin::{AdminClient, AskError, Groups};

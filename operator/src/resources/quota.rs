@@ -86,15 +86,9 @@ impl QuotaWish {
         address: &str,
         tables: &QuotaTables,
     ) -> Result<bool, AskError> {
-        let recent = match tables.recent(address, admin.quotas_at(address)).await {
-            // A broker that does not know quotas has none to delete.
-            Err(error) if error.is_unsupported() && self.entry.quota.is_empty() => return Ok(true),
-            other => other?,
-        };
-        if let Some(is_same) = self.settled(&recent) {
+        if let Some(is_same) = self.compare(admin, address, tables).await? {
             return Ok(is_same);
         }
-        drop(recent);
         // A quota that was set a moment ago must be left alone too.
         if self.mode == ManagedMode::AdoptOnly {
             let has = tables.anew(address, admin.quotas_at(address)).await?;
@@ -106,6 +100,20 @@ impl QuotaWish {
         admin.set_quotas_at(address, vec![entry.clone()]).await?;
         tables.note(address, (entry.kind, entry.name), entry.quota);
         Ok(true)
+    }
+
+    /// [`Self::settled`], by a recent table of the master at `address`.
+    pub(crate) async fn compare(
+        &self,
+        admin: &AdminClient,
+        address: &str,
+        tables: &QuotaTables,
+    ) -> Result<Option<bool>, AskError> {
+        match tables.recent(address, admin.quotas_at(address)).await {
+            // A broker that does not know quotas has none to delete.
+            Err(error) if error.is_unsupported() && self.entry.quota.is_empty() => Ok(Some(true)),
+            recent => recent.map(|quotas| self.settled(&quotas)),
+        }
     }
 
     /// Whether a master has the quota; none when it is to be sent there.

@@ -25,6 +25,7 @@ mod moves;
 mod neighbours;
 mod outages;
 mod paused;
+mod paused_writes;
 mod pods;
 mod previews;
 mod refused;

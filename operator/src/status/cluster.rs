@@ -167,7 +167,7 @@ fn quiet(facts: &Facts<'_>, all: &mut Conditions<'_>) {
     } else {
         let waits = &facts.plan.waits;
         let failed = waits.iter().find(|wait| wait.kind == WaitKind::Failed);
-        let step = facts.plan.steps.first().map(ToString::to_string);
+        let step = facts.plan.first_change().map(ToString::to_string);
         failed
             .map(|wait| wait.reason.clone())
             .or(step)

@@ -6,6 +6,7 @@ use super::conditions::find;
 use super::group::is_being_made;
 use crate::model::units::shortened;
 use crate::model::{Step, logs};
+use crate::security::stage::describe;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use rmq_operator_api::{
     BrokerGroupStatus, ClusterRestorePhase, ConditionReason as R, ConditionType as T, EventReason,
@@ -74,7 +75,14 @@ pub fn of_step(step: &Step) -> Option<Note> {
         }
         Step::SetTemporary { .. } => (of_part, EventReason::Moving),
         Step::RemoveFinalizer => (About::Cluster, EventReason::Deleted),
+        Step::SetSecurityStage(stage) => {
+            let text = format!("pod templates now have {}", describe(*stage));
+            let reason = EventReason::SecurityStageChanged;
+            return Some(Note::new(About::Cluster, reason, &text));
+        }
         Step::AddFinalizer
+        | Step::ApplySecrets
+        | Step::Upkeep(_)
         | Step::Apply { .. }
         | Step::CopyMetadata { .. }
         | Step::LabelPod { .. }

@@ -474,6 +474,9 @@ const fn op_of_step(step: &Step) -> Option<&'static str> {
         | Step::DeleteOwnVolume { .. }
         | Step::ReplaceServer { .. }
         | Step::RefillNameServers
+        | Step::ApplySecrets
+        | Step::SetSecurityStage(_)
+        | Step::Upkeep(_)
         | Step::Apply { .. }
         | Step::PushNameServerConfig { .. }
         | Step::PushControllerConfig { .. }

@@ -184,7 +184,7 @@ fn a_topic_made_after_the_copy_keeps_a_group_closed_although_an_old_plan_opens_i
     assert_eq!(said(&world, &open), Ok(()));
     world.metadata.entry(0).or_default().insert(12);
     world.settle(&two, 0);
-    assert!(open.needs_fresh_look());
+    assert!(open.needs_fresh_state());
     let refusal = said(&world, &open).unwrap_err();
     assert_eq!(refusal.invariant, guard::Invariant::I18, "{refusal}");
     run(&mut world, &two);

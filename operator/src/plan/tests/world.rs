@@ -601,6 +601,7 @@ impl World {
             | Step::SetTemporary { .. }
             | Step::ReplaceServer { .. }
             | Step::RefillNameServers => self.apply_to_claims(step),
+            Step::ApplySecrets | Step::SetSecurityStage(_) | Step::Upkeep(_) => unreachable!(),
             Step::ReplaceVolume { .. } | Step::DeleteVolume { .. } => {
                 self.apply_to_disks(step);
             }

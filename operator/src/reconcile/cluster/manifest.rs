@@ -1,43 +1,140 @@
-//! Keeps the cluster's manifest in its archive, so that the bucket alone restores it.
-//!
-//! **Invariant:** only a manifest that is carried out is stored. A failure changes nothing for clients, and the next
-//! reconcile tries again.
+//! Validates a cluster's manifest, and derives the desired state from it.
 
-use crate::execute::Hands;
-use crate::model::held;
-use crate::observe::archive::master_address;
-use crate::spec::archive_keys;
-use futures::future::join_all;
+use super::{layout, security};
+use crate::build::{Build, KeyClass, Names};
+use crate::live::objects::Parts;
+use crate::live::{migration, restore};
+use crate::model::{Desired, Observed};
+use crate::observe::state_format;
+use crate::plan;
+use crate::runtime::context::Context;
+use crate::spec::{archive_keys, config_files, config_keys, ha_keys};
+use rmq_operator_api::{Field, ListenerSpec, Problem, Reason, RocketMQCluster};
+use std::borrow::Cow;
 
-pub(super) async fn store(hands: &Hands<'_>) {
-    let Hands {
-        parts,
-        desired,
-        observed,
-    } = *hands;
-    let uploads = &observed.archive.uploads;
-    if !uploads.is_on() || desired.paused || held(observed, desired).is_some() {
-        return;
+/// What the manifest asks for.
+pub(crate) fn desired(parts: Parts<'_>) -> Desired {
+    let keys = &parts.context.options.site.keys;
+    let live = |class: Option<KeyClass>| class.map(|class| class == KeyClass::Live);
+    let mut desired = Desired::of(
+        parts.cluster,
+        parts.build().names().name_server_addresses(),
+        &|key| config_keys::broker(key, live(keys.broker(key))),
+        &|key| config_keys::name_server(key, live(keys.name_server(key))),
+        &keys.live_defaults(),
+        &parts.build().live_replication(),
+    );
+    let status = parts.cluster.status.as_ref();
+    if let Some(told) = status.and_then(|status| status.name_servers.as_ref()) {
+        let mut defaults = keys.name_server_defaults();
+        defaults.retain(|key, _| told.managed_keys.contains(key));
+        desired.name_servers.managed_defaults = defaults;
     }
-    let running = observed.groups.values().filter(|it| it.has_objects);
-    let running: Vec<_> = running.map(|it| it.broker_name.clone()).collect();
-    let text = match archive_keys::manifest(parts.cluster, &running) {
-        Ok(text) => text,
-        Err(error) => return tracing::warn!(error, "cannot write the manifest for the archive"),
+    desired.operator_version = Some(parts.context.options.version.clone());
+    let formats = state_format::recorded(parts);
+    desired.unreadable_state = formats.and_then(|formats| formats.refusal(&parts.build().image()));
+    desired
+}
+
+/// Fills in the parts of the desired state that depend on what runs.
+pub(super) fn complete(parts: Parts<'_>, observed: &Observed, desired: &mut Desired) {
+    plan::finish_removals(observed, desired);
+    if let Some(formats) = &observed.upkeep.unrecorded_formats {
+        desired.unreadable_state = formats.refusal(&parts.build().image());
+    }
+    if observed.archive.uploads.is_on() && !desired.faulty {
+        let running = observed.groups.values().filter(|group| group.has_objects);
+        let names: Vec<_> = running.map(|group| group.broker_name.clone()).collect();
+        match archive_keys::manifest(parts.cluster, &names) {
+            Ok(text) => desired.archive_manifest = Some(text),
+            Err(error) => tracing::warn!(error, "cannot write the manifest for the archive"),
+        }
+    }
+}
+
+/// The manifest with the controllers that are there, and how many there shall be. Without a section they
+/// stay as many as they are; those that are too many run until the others have let them go.
+pub(crate) fn with_controllers<'a>(
+    cluster: &'a RocketMQCluster,
+    context: &Context,
+) -> (Cow<'a, RocketMQCluster>, i32) {
+    let set = Parts { context, cluster }.stateful_set(&Names::of(cluster).controller());
+    let running = set.and_then(|set| set.spec.as_ref()?.replicas);
+    // Stopped controllers have no pods; the status still knows how many there were.
+    let told = cluster.status.as_ref().and_then(|s| s.controllers.as_ref());
+    let running = running
+        .filter(|running| *running > 0)
+        .or(told.map(|controllers| controllers.desired))
+        .unwrap_or_default();
+    let wanted = match &cluster.spec.controller {
+        None if running > 0 => running,
+        _ => ha_keys::controllers(&cluster.spec),
     };
-    let checksum = Some(crc32fast::hash(text.as_bytes()));
-    let stale = (0..).zip(&uploads.groups).filter(|(_, group)| {
-        (group.status()).is_some_and(|it| it.is_uploading && it.manifest_checksum != checksum)
-    });
-    let addresses: Vec<String> = stale
-        .filter_map(|(index, _)| master_address(parts, observed, index).ok())
-        .collect();
-    let admin = hands.admin();
-    let mut calls = Vec::new();
-    for address in &addresses {
-        calls.push(admin.put_archive_manifest(address, &text));
+    let now = running.max(wanted);
+    if now == ha_keys::controllers(&cluster.spec) {
+        return (Cow::Borrowed(cluster), wanted);
     }
-    for error in join_all(calls).await.into_iter().filter_map(Result::err) {
-        tracing::warn!(%error, "cannot give a master the manifest for the archive");
+    let mut fixed = cluster.clone();
+    fixed.spec.controller.get_or_insert_default().replicas = now;
+    (Cow::Owned(fixed), wanted)
+}
+
+/// Everything that is wrong with the manifest: what its own rules say, and what the programs would
+/// say of their keys.
+pub(crate) fn problems(cluster: &RocketMQCluster, context: &Context) -> Vec<Problem> {
+    let mut problems = config_files::validate(cluster);
+    let keys = &context.options.site.keys;
+    let spec = &cluster.spec;
+    let build = Build {
+        cluster,
+        site: &context.options.site,
+    };
+    problems.extend(too_few_node_ports(build));
+    problems.extend(layout::problem(Parts { context, cluster }));
+    problems.extend(build.unmounted_folders());
+    problems.extend(restore::problem(cluster));
+    problems.extend(migration::problem(Parts { context, cluster }));
+    let mut conflicts = security::problems(Parts { context, cluster });
+    conflicts.retain(|conflict| !problems.contains(conflict));
+    problems.extend(conflicts);
+    let mut add = |field: Field, said: Result<(), String>| {
+        let Err(says) = said else { return };
+        let field = config_files::origin(spec, field);
+        if !problems.iter().any(|problem| problem.field == field) {
+            let reason = Reason::Program { says };
+            problems.push(Problem { field, reason });
+        }
+    };
+    for (key, value) in &spec.name_server.config {
+        let field = Field::NameServerConfigKey(key.clone());
+        add(field, keys.check_name_server(key, value));
     }
+    for (key, value) in &spec.brokers.config {
+        let field = Field::BrokerConfigKey(key.clone());
+        add(field, keys.check_broker(key, value));
+    }
+    for (at, part) in spec.brokers.group_overrides.iter().enumerate() {
+        for (key, value) in &part.config {
+            let path = format!("brokers.groupOverrides[{at}].config.{key}");
+            add(Field::Spec(path), keys.check_broker(key, value));
+        }
+    }
+    problems
+}
+
+/// Every member of every group needs one of its own.
+fn too_few_node_ports(build: Build<'_>) -> Option<Problem> {
+    let (spec, members) = (&build.cluster.spec, build.members());
+    let last = spec
+        .listeners
+        .first()?
+        .port_of_member(spec.brokers.groups - 1, members - 1);
+    let fits = last <= 32_767 && spec.brokers.groups <= ListenerSpec::MEMBER_PORTS_APART;
+    (build.is_node_port() && members > 1 && !fits).then(|| Problem {
+        field: Field::Spec("listeners[0].port".to_owned()),
+        reason: Reason::Rule {
+            says: "a member's NodePort is port + group + 100 × its ordinal, so there can be at \
+                 most 100 groups and the highest port must not exceed 32767",
+        },
+    })
 }

@@ -1,17 +1,15 @@
-//! Status of a cluster and of its groups, and the events of what changed.
+//! Writes the status of a cluster and of its groups, and the events of what changed.
 //!
-//! **Invariant:** events are told after the status that they follow from was written, so that a
-//! change that could not be written is told by the pass that writes it. Nothing new, nothing
-//! written.
+//! **Invariant:** it writes nothing else, and no status that is unchanged. An event follows the status that it
+//! reports, so the reconcile that manages to write a change also publishes it.
 
 use super::Pass;
 use crate::build::labels::Component;
+use crate::execute::events::publish;
 use crate::live::objects::Parts;
 use crate::model::Step;
 use crate::runtime::context::ReconcileError;
-use crate::status::{self, About, Facts, Note};
-use k8s_openapi::api::core::v1::ObjectReference;
-use kube::Resource as _;
+use crate::status::{self, Facts};
 use rmq_operator_api::keys::LABEL_ROLE;
 use rmq_operator_api::{BrokerGroup, BrokerGroupStatus};
 
@@ -40,7 +38,7 @@ pub(crate) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), Recon
         };
         let before = group.status.as_ref();
         let mut after = status::group(&facts, *index, group.metadata.generation, before);
-        after.opened |= pass.opened.contains(index);
+        after.opened |= pass.execution.opened.contains(index);
         // The watch may still have the object that this pass has deleted.
         let removed = pass
             .plan
@@ -52,14 +50,15 @@ pub(crate) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), Recon
         members.push(after);
     }
     let mut after = status::cluster(&facts, &members);
-    after.default_user_quota = pass.default_user_quota.cloned();
-    Box::pin(crate::live::teams::align(parts, &mut after.teams)).await;
+    let why_undone = |upkeep| pass.execution.why_undone(upkeep);
+    after.default_user_quota = status::upkeep::default_user_quota(&facts, why_undone);
+    after.teams = status::upkeep::teams(pass.observed, pass.desired, pass.teams, why_undone);
     if context
         .write_status(cluster, cluster.status.as_ref(), &after)
         .await?
     {
         for note in status::of_change(cluster.status.as_ref(), &after) {
-            tell(parts, &note).await;
+            publish(parts, &note).await;
         }
     }
     failure.map_or(Ok(()), Err)
@@ -85,7 +84,7 @@ async fn one_group(
     }
     for note in status::of_group_change(index, before, after) {
         parts.context.metrics.group_event(note.reason);
-        tell(parts, &note).await;
+        publish(parts, &note).await;
     }
     Ok(())
 }
@@ -116,31 +115,6 @@ fn differs_in_lag_only(before: &BrokerGroupStatus, after: &BrokerGroupStatus) ->
     // Log ends have a pace of their own.
     let (before, after) = (besides_log_ends(before), besides_log_ends(after));
     before != after && besides_lag(before) == besides_lag(after)
-}
-
-/// Tells of a step that was taken.
-pub(crate) async fn step(parts: Parts<'_>, step: &Step) {
-    if let Some(note) = status::of_step(step) {
-        tell(parts, &note).await;
-    }
-}
-
-async fn tell(parts: Parts<'_>, note: &Note) {
-    let about = about(parts, note.about);
-    let events = &parts.context.events;
-    events.tell(&about, note.reason, &note.text).await;
-}
-
-/// A group that is gone is told of at its cluster.
-fn about(parts: Parts<'_>, about: About) -> ObjectReference {
-    let group = match about {
-        About::Group(index) => parts.group(index),
-        About::Cluster => None,
-    };
-    group.map_or_else(
-        || parts.cluster.object_ref(&()),
-        |group| group.object_ref(&()),
-    )
 }
 
 /// Selects one pod of each group, because an autoscaler takes the number of pods for the number of groups.

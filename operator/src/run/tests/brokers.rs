@@ -140,6 +140,9 @@ fn name_server(brokers: &mut [Broker; 2], request: &Command) -> String {
     }
     if request.code == code::GET_BROKER_CLUSTER_INFO {
         json!({"brokerAddrTable": table}).to_string()
+    } else if request.code == rmq_protocol::header::GET_ROSTER {
+        // It remembers no group, so upkeep is always due, which must not unsettle a cluster.
+        "{}".to_owned()
     } else {
         String::new()
     }
@@ -148,9 +151,14 @@ fn name_server(brokers: &mut [Broker; 2], request: &Command) -> String {
 /// The brokers of the scene whose pass it is.
 type Answering = Arc<Mutex<[Broker; 2]>>;
 
-fn reply(all: &Answering, group: Option<usize>) -> Reply {
+/// The codes of the requests that any server has received.
+type Requests = Arc<Mutex<BTreeSet<i32>>>;
+
+fn reply(all: &Answering, requests: &Requests, group: Option<usize>) -> Reply {
+    let requests = Arc::clone(requests);
     let all = Arc::clone(all);
     Arc::new(move |request| {
+        requests.lock().unwrap().insert(request.code);
         let mut all = all.lock().unwrap();
         let body = match group {
             Some(index) if let Some(table) = all[index].versioned_table(request) => return table,
@@ -206,6 +214,7 @@ pub(super) struct Scene {
     pub(super) brokers: [Broker; 2],
     pub(super) port: u16,
     answering: Answering,
+    requests: Requests,
     _listeners: Arc<JoinSet<()>>,
 }
 
@@ -213,9 +222,10 @@ impl Scene {
     /// A manifest with a listener of this type, and nothing made of it yet.
     pub(super) async fn new(listener: &str) -> Self {
         let (answering, mut listeners) = (Answering::default(), JoinSet::new());
+        let requests = Requests::default();
         let (port, sockets) = bind(&HOSTS).await;
         for (socket, broker) in sockets.into_iter().zip([None, Some(0), Some(1)]) {
-            listeners.spawn(listen(socket, reply(&answering, broker)));
+            listeners.spawn(listen(socket, reply(&answering, &requests, broker)));
         }
         let mut world = World::new();
         world.edit(&json!({
@@ -227,6 +237,7 @@ impl Scene {
             brokers: Default::default(),
             port,
             answering,
+            requests,
             _listeners: Arc::new(listeners),
         }
     }
@@ -321,6 +332,11 @@ impl Scene {
             }
         }
         panic!("never at rest: {}", self.status());
+    }
+
+    /// The codes of the requests since the last call.
+    pub(super) fn take_requests(&self) -> BTreeSet<i32> {
+        std::mem::take(&mut self.requests.lock().unwrap())
     }
 
     pub(super) fn status(&self) -> &Value {

@@ -1,11 +1,13 @@
 //! Figures that are others at every look. Time is made to pass.
 
 use super::*;
+use crate::execute::Execution;
 use crate::live::objects::Parts;
 use crate::model::{Answer, BrokerSeen, Observed, PodSeen};
 use crate::observe::backlog::steady;
 use crate::plan::Plan;
-use crate::reconcile::cluster::{Pass, desired, report};
+use crate::reconcile::cluster::manifest::desired;
+use crate::reconcile::cluster::{Pass, report};
 use crate::runtime::figures::APART;
 use tokio::time::advance;
 
@@ -103,9 +105,9 @@ async fn the_lag_of_a_replica_is_written_at_a_pace_and_any_other_change_at_once(
             desired: &desired(parts),
             observed: &lagging(mebibytes << 20, restarts),
             plan: &Plan::default(),
-            opened: &BTreeSet::new(),
+            execution: &Execution::default(),
             problems: &[],
-            default_user_quota: None,
+            teams: &[],
             now: rmq_types::Timestamp::default(),
         };
         let write = Box::pin(async { report::write(parts, &pass).await.unwrap() });

@@ -102,7 +102,7 @@ async fn lost_node(affinity: Option<(&str, &str)>) -> Option<String> {
     let (context, cluster) = (&context, &context.stores.cluster("mq", "shop").unwrap());
     let mut lost: Option<LostNode> = None;
     let look = Box::pin(async {
-        let observed = Box::pin(observe::look(Parts { context, cluster })).await;
+        let observed = Box::pin(observe::cluster(Parts { context, cluster })).await;
         lost.clone_from(&observed.groups[&0].pods[0].lost_node);
     });
     serve_all(&mut world, server, usize::MAX, look).await;

@@ -27,7 +27,7 @@ fn cluster_at(port: u16) -> World {
     world
 }
 
-fn pause(world: &mut World, by_field: bool, paused: bool) {
+pub(super) fn pause(world: &mut World, by_field: bool, paused: bool) {
     let edit = if by_field {
         json!({"spec": {"operation": {"paused": paused}}})
     } else {

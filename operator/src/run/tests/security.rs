@@ -5,7 +5,7 @@ use crate::build::{Build, GroupFacts};
 use crate::live::objects::Parts;
 use crate::live::secret::now;
 use crate::model::{Component, Obstacle, SecuritySeen};
-use crate::reconcile::cluster::desired;
+use crate::reconcile::cluster::manifest::desired;
 use crate::reconcile::cluster::security::reconcile;
 use crate::security::certificates::{Files, renew};
 use base64::Engine as _;

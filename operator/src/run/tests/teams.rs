@@ -3,13 +3,19 @@
 use super::api_server::ApiServer;
 use super::team_cluster::{self, CLUSTER, Master, at, declare};
 use super::*;
+use crate::execute::Executor;
 use crate::live::objects::Parts;
 use crate::live::owners;
-use crate::live::teams::align;
+use crate::live::teams::statuses;
+use crate::model::{Observed, Step};
+use crate::plan::plan;
+use crate::reconcile::cluster::manifest::desired;
 use crate::reconcile::lifecycle::BrokerResource;
+use crate::{observe, status};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use parking_lot::Mutex;
 use rmq_operator_api::{AclPolicy, ConsumerGroup, Topic, User};
+use rmq_types::Timestamp;
 use tokio::task::JoinSet;
 
 struct Rig {
@@ -112,15 +118,21 @@ impl Rig {
         let mut context = self.operator();
         context.options = Arc::new(watching());
         let cluster = Box::new(context.stores.cluster("mq", "shop").unwrap());
-        let mut status = cluster.status.clone().unwrap().teams;
-        Box::pin(align(
-            Parts {
-                context: &context,
-                cluster: &cluster,
-            },
-            &mut status,
-        ))
-        .await;
+        let parts = Parts {
+            context: &context,
+            cluster: &cluster,
+        };
+        let desired = Box::new(desired(parts));
+        let mut observed = Box::<Observed>::default();
+        observed.fresh = true;
+        observed.upkeep = Box::pin(observe::upkeep::read(parts, &observed, &desired)).await;
+        // The other steps would find that this cluster is not real.
+        let mut steps = plan(&observed, &desired, Timestamp::default()).steps;
+        steps.retain(Step::is_upkeep);
+        let execution = Executor::new(parts, &desired, &observed).run(&steps).await;
+        let granted = statuses(parts).await;
+        let why_undone = |upkeep| execution.why_undone(upkeep);
+        let status = status::upkeep::teams(&observed, &desired, &granted, why_undone);
         self.server
             .put(CLUSTER, json!({"status": {"teams": status}}));
         json!(status)

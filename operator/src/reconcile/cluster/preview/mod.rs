@@ -6,13 +6,14 @@
 mod changes;
 mod moves;
 
-use super::security::final_stage;
-use super::{catalog, desired, problems, with_controllers};
+use super::catalog;
+use super::manifest::{desired, problems, with_controllers};
 use crate::build::owners::OwnersFile;
 use crate::build::{GroupFacts, Kind, Object, network};
 use crate::live::declared::in_force;
 use crate::live::objects::Parts;
 use crate::model::{self, Observed, PodSeen};
+use crate::observe::security::stages;
 use crate::resources::topic::order;
 use crate::runtime::context::Context;
 use crate::runtime::metrics::Metrics;
@@ -197,12 +198,12 @@ fn settled(cluster: RocketMQCluster, context: &Context) -> RocketMQCluster {
 
 /// The cluster as it is after the last of its security rollouts.
 fn secured(mut cluster: RocketMQCluster, context: &Context) -> RocketMQCluster {
-    let stage = final_stage(Parts {
+    let seen = stages(Parts {
         context,
         cluster: &cluster,
     });
     let status = cluster.status.get_or_insert_default();
-    status.security.get_or_insert_default().stage = stage;
+    status.security.get_or_insert_default().stage = seen.target;
     cluster
 }
 

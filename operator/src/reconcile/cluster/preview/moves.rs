@@ -8,7 +8,7 @@ use crate::model::units::sized;
 use crate::model::{Component, Servers, SyncStateSeen};
 use crate::observe;
 use crate::plan::moves;
-use crate::reconcile::cluster::desired;
+use crate::reconcile::cluster::manifest::desired;
 use crate::spec::ha_keys;
 
 pub(super) async fn add(parts: Parts<'_>, preview: &mut Preview) {

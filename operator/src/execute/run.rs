@@ -1,0 +1,146 @@
+//! Takes the steps of a plan in their order, each after the guard has checked it.
+//!
+//! **Invariant:** a step that fails holds up the later steps of its own component only.
+
+use super::{Executor, StepError, events};
+use crate::apply::Class;
+use crate::model::{Step, Upkeep, Wait, WaitKind};
+use crate::runtime::context::{ReconcileError, key};
+use crate::{guard, observe, status};
+use kube::Resource as _;
+use rmq_operator_api::EventReason;
+use std::collections::BTreeSet;
+
+/// What came of the steps of a plan.
+#[derive(Default)]
+pub(crate) struct Execution {
+    completed: Vec<Step>,
+    failures: Vec<Failure>,
+    /// The groups whose opening was begun. No watch has reported yet what that wrote into their status.
+    pub(crate) opened: BTreeSet<i32>,
+}
+
+/// A step that was tried and not completed.
+pub(crate) struct Failure {
+    step: Step,
+    pub(crate) error: StepError,
+}
+
+impl Executor<'_> {
+    /// The only way to take a step.
+    pub(crate) async fn run(self, steps: &[Step]) -> Execution {
+        let cluster = key(self.parts.cluster);
+        let mut execution = Execution::default();
+        for step in steps {
+            if execution.holds_up(step) {
+                continue;
+            }
+            if let Err(error) = Box::pin(self.check_and_take(step, &mut execution)).await {
+                tracing::warn!(cluster, %step, %error, "step failed");
+                let step = step.clone();
+                execution.failures.push(Failure { step, error });
+                continue;
+            }
+            if step.is_upkeep() {
+                tracing::debug!(cluster, %step, "step completed");
+            } else {
+                tracing::info!(cluster, %step, "step completed");
+            }
+            if let Some(note) = status::of_step(step) {
+                Box::pin(events::publish(self.parts, &note)).await;
+            }
+            execution.completed.push(step.clone());
+        }
+        execution
+    }
+
+    async fn check_and_take(self, step: &Step, execution: &mut Execution) -> Result<(), StepError> {
+        let fresh;
+        let observed = if step.needs_fresh_state() {
+            fresh = Box::pin(observe::cluster(self.parts)).await;
+            &fresh
+        } else {
+            self.observed
+        };
+        if let Err(refusal) = guard::check(observed, self.desired, step, &execution.completed) {
+            let cluster = self.parts.cluster.object_ref(&());
+            let events = &self.parts.context.events;
+            events
+                .tell(&cluster, EventReason::StepRefused, &refusal.to_string())
+                .await;
+            return Err(refusal.into());
+        }
+        if let Step::OpenGroup { group, .. } = step {
+            execution.opened.insert(*group);
+        }
+        Executor { observed, ..self }.take(step).await
+    }
+}
+
+impl Execution {
+    fn holds_up(&self, step: &Step) -> bool {
+        let mut failed = self.failures.iter().map(|failure| &failure.step);
+        !step.is_upkeep()
+            && failed
+                .any(|failed| failed.holds_up_others() && failed.component() == step.component())
+    }
+
+    pub(crate) fn has_completed(&self, step: &Step) -> bool {
+        self.completed.contains(step)
+    }
+
+    /// The failures of all steps but upkeep, which the next reconcile repeats without a backoff.
+    pub(crate) fn failed_changes(&self) -> impl Iterator<Item = &Failure> {
+        self.failures
+            .iter()
+            .filter(|failure| !failure.step.is_upkeep())
+    }
+
+    /// Why this upkeep is not done; none if it was completed.
+    pub(crate) fn why_undone(&self, upkeep: Upkeep) -> Option<String> {
+        let step = Step::Upkeep(upkeep);
+        match self.failures.iter().find(|failure| failure.step == step) {
+            Some(failure) => Some(failure.error.to_string()),
+            None if self.has_completed(&step) => None,
+            None => Some(format!("step '{step}' is pending")),
+        }
+    }
+
+    /// The error of the API server that decides when the reconcile is repeated.
+    pub(crate) fn into_api_result(self) -> Result<(), ReconcileError> {
+        let failures = self.failures.into_iter();
+        let errors = failures.filter_map(|failure| match failure.error {
+            // If later steps went on, they need the next reconcile sooner than a backoff brings it.
+            StepError::Reconcile(error) if failure.step.holds_up_others() => Some(error),
+            _ => None,
+        });
+        // A conflict is retried at once, and must not wait for the backoff of another component.
+        let first = errors.min_by_key(|error| error.class() != Class::Conflict);
+        first.map_or(Ok(()), Err)
+    }
+}
+
+impl Failure {
+    /// What the status says of it. A transient error is left out, or the status would change with every attempt.
+    pub(crate) fn as_wait(&self) -> Option<Wait> {
+        let is_transient = match &self.error {
+            StepError::Reconcile(error) => error.class() != Class::Permanent,
+            StepError::NotThere(_) | StepError::Refused(_) => true,
+            StepError::Ask(_)
+            | StepError::NotTaken { .. }
+            | StepError::Controllers(_)
+            | StepError::Switchover(_)
+            | StepError::Users(_)
+            | StepError::Secret(_)
+            | StepError::Retain(..)
+            | StepError::Name(_) => false,
+        };
+        (!is_transient).then(|| Wait {
+            component: self.step.component(),
+            pod: None,
+            kind: WaitKind::Failed,
+            reason: self.error.to_string(),
+            deadline: None,
+        })
+    }
+}

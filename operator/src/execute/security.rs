@@ -1,0 +1,67 @@
+//! The steps that write a cluster's Secrets and its security stage.
+//!
+//! **Invariant:** Secrets are written in order, each over the version that was compared. So no server gets a
+//! certificate whose CA was not stored.
+
+use super::{Executor, StepError};
+use crate::live::objects::Parts;
+use crate::live::secret::{SecretError, SecretUpdate};
+use crate::live::security::Secrets;
+use crate::live::servers::Servers;
+use kube::Resource as _;
+use rmq_operator_api::{EventReason, SecurityStage, SecurityStatus};
+
+impl Executor<'_> {
+    /// Compares again, because neither a step nor the observed state may hold a key.
+    pub(super) async fn apply_secrets(&self) -> Result<(), StepError> {
+        let parts = self.parts;
+        let secrets = Secrets::compare(parts, &self.observed.security).await;
+        if let Some(request) = &secrets.certificate {
+            let cluster = parts.cluster.object_ref(&());
+            let applied = parts.context.ensure(parts.namespace(), request, &cluster);
+            applied.await.map_err(|error| SecretError::Unusable {
+                name: request.name.clone(),
+                problem: format!(
+                    "cannot request it from cert-manager, which must be installed: {error}"
+                ),
+            })?;
+        }
+        for update in secrets.updates {
+            Box::pin(write_secret(parts, update)).await?;
+        }
+        secrets.error.map_or(Ok(()), |error| Err(error.into()))
+    }
+
+    pub(super) async fn set_security_stage(&self, stage: SecurityStage) -> Result<(), StepError> {
+        let Parts { context, cluster } = self.parts;
+        let before = cluster.status.as_ref();
+        let mut status = before.cloned().unwrap_or_default();
+        status.security = Some(SecurityStatus {
+            stage,
+            ..self.observed.security.status.clone()
+        });
+        context.write_status(cluster, before, &status).await?;
+        Ok(())
+    }
+}
+
+pub(crate) async fn write_secret(
+    parts: Parts<'_>,
+    mut update: SecretUpdate<'_>,
+) -> Result<(), SecretError> {
+    let has_replaced = update.stored.put(&update.edited).await?;
+    if !has_replaced {
+        return Ok(());
+    }
+    if update.refreshes_pods {
+        Servers::of(parts).refresh(&update.stored).await;
+    }
+    if let Some(text) = &update.event {
+        let cluster = parts.cluster.object_ref(&());
+        let events = &parts.context.events;
+        events
+            .tell(&cluster, EventReason::CertificatesChanged, text)
+            .await;
+    }
+    Ok(())
+}

@@ -1,0 +1,37 @@
+//! The Secrets of a cluster, and the next stage of its TLS and access control.
+//!
+//! **Invariant:** the stage advances only when no pod is left at an earlier one. A Secret that cannot be provided
+//! stops the advance and nothing else.
+
+use crate::model::{Desired, SecuritySeen, Step};
+use crate::security::stage::is_stricter;
+use rmq_operator_api::{LinkStage, SecurityStage};
+
+pub(crate) fn secrets(seen: &SecuritySeen, desired: &Desired) -> Option<Step> {
+    (seen.secrets_outdated && seen.manages_secrets(desired)).then_some(Step::ApplySecrets)
+}
+
+pub(crate) fn stage(seen: &SecuritySeen, desired: &Desired) -> Option<Step> {
+    let stage = advance(seen, desired).unwrap_or(seen.status.stage);
+    (stage != seen.stored).then_some(Step::SetSecurityStage(stage))
+}
+
+fn advance(seen: &SecuritySeen, desired: &Desired) -> Option<SecurityStage> {
+    if desired.faulty || !seen.manages_secrets(desired) {
+        return None;
+    }
+    if seen.is_new {
+        return Some(seen.target);
+    }
+    if seen.keeps_plain_image() {
+        // From here, a later rollout to an image with TLS works beside the old pods.
+        return Some(SecurityStage {
+            links: LinkStage::Accept,
+            ..SecurityStage::default()
+        });
+    }
+    let next = seen.next_stage()?;
+    let is_supported = seen.status.verified || next.links == LinkStage::Accept;
+    let is_prepared = seen.obstacle.is_none() && is_supported && seen.servers_ready;
+    (is_prepared || !is_stricter(next, seen.status.stage)).then_some(next)
+}

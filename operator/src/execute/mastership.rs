@@ -12,12 +12,12 @@ impl Executor<'_> {
     /// The controllers of the cluster, at the pods that are there: also while a manifest that is not
     /// carried out would stop them.
     pub(super) fn controllers(&self) -> Controllers {
-        let addresses = self.parts.controller_addresses();
+        let addresses = self.handle.controller_addresses();
         self.admin().controllers_at(&addresses)
     }
 
     pub(super) fn broker_name(&self, group: i32) -> Result<BrokerName, StepError> {
-        let name = self.parts.build().names().broker_name(group);
+        let name = self.handle.build().names().broker_name(group);
         Ok(BrokerName::parse(&name)?)
     }
 

@@ -20,7 +20,7 @@ use crate::build::Kind;
 use crate::build::config::{READ_ONLY, READ_WRITE, SHUT};
 use crate::guard::Refusal;
 use crate::live::addresses::broker_address;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::secret::SecretError;
 use crate::model::observed::{GroupSeen, KEY_NAME_SERVERS, KEY_PERMISSION};
 use crate::model::{Component, Desired, Observed, Step};
@@ -90,36 +90,40 @@ pub(crate) enum StepError {
 /// Takes steps for one cluster.
 #[derive(Clone, Copy)]
 pub(crate) struct Executor<'a> {
-    parts: Parts<'a>,
+    handle: ClusterHandle<'a>,
     desired: &'a Desired,
     observed: &'a Observed,
 }
 
 impl<'a> Executor<'a> {
-    pub(crate) fn new(parts: Parts<'a>, desired: &'a Desired, observed: &'a Observed) -> Self {
+    pub(crate) fn new(
+        handle: ClusterHandle<'a>,
+        desired: &'a Desired,
+        observed: &'a Observed,
+    ) -> Self {
         Self {
-            parts,
+            handle,
             desired,
             observed,
         }
     }
 
     fn context(&self) -> &'a Context {
-        self.parts.context
+        self.handle.context
     }
 
     fn admin(&self) -> AdminClient {
-        self.parts.admin()
+        self.handle.admin()
     }
 
     /// Takes one step.
     async fn take(&self, step: &Step) -> Result<(), StepError> {
-        let parts = self.parts;
+        let handle = self.handle;
         match step {
-            Step::AddFinalizer => Ok(finalize::add(self.context(), parts.cluster).await?),
+            Step::AddFinalizer => Ok(finalize::add(self.context(), handle.cluster).await?),
             Step::RemoveFinalizer => {
-                finalize::release(self.context(), parts.cluster).await?;
-                self.context().forget(parts.cluster);
+                finalize::release(self.context(), handle.cluster).await?;
+                self.context().forget(handle.cluster);
                 Ok(())
             }
             Step::ApplySecrets => Box::pin(self.apply_secrets()).await,
@@ -128,7 +132,7 @@ impl<'a> Executor<'a> {
             Step::Apply { component } => {
                 let drain = matches!(component, Component::Group(index)
                     if !self.desired.groups.contains_key(index));
-                parts.apply(*component, drain).await?;
+                handle.apply(*component, drain).await?;
                 Ok(())
             }
             Step::PushNameServerConfig { address, keys } => {
@@ -145,7 +149,7 @@ impl<'a> Executor<'a> {
                 read_back("the controllers", keys, &controllers.config().await?)
             }
             Step::AddController { ordinal } => {
-                let address = parts.build().names().controller_address(*ordinal);
+                let address = handle.build().names().controller_address(*ordinal);
                 let id = format!("n{ordinal}");
                 let added = self.controllers().add(&id, &address, MEMBERS_WITHIN).await;
                 Ok(added?)
@@ -192,7 +196,7 @@ impl<'a> Executor<'a> {
             Step::SetTemporary { group, phase } => self.set_temporary(*group, *phase).await,
             Step::MarkDrained { group } => self.mark_drained(*group).await,
             Step::StopGroup { group, uid } => {
-                let name = parts.build().names().group(*group);
+                let name = handle.build().names().group(*group);
                 self.delete(Kind::StatefulSet, &name, uid).await
             }
             Step::Unregister {
@@ -211,11 +215,11 @@ impl<'a> Executor<'a> {
     }
 
     async fn shrink_controllers(&self, replicas: i32) -> Result<(), StepError> {
-        let cluster = &mut self.parts.cluster.clone();
+        let cluster = &mut self.handle.cluster.clone();
         cluster.spec.controller.get_or_insert_default().replicas = replicas;
-        let smaller = Parts {
+        let smaller = ClusterHandle {
             cluster,
-            ..self.parts
+            ..self.handle
         };
         smaller.apply(Component::Controllers, false).await?;
         Ok(())
@@ -234,7 +238,7 @@ impl<'a> Executor<'a> {
         how: PropagationPolicy,
     ) -> Result<(), StepError> {
         let writer = &self.context().writer;
-        let namespace = self.parts.namespace();
+        let namespace = self.handle.namespace();
         writer.delete(namespace, kind, name, uid, how).await?;
         self.context().metrics.wrote(&kind.to_string());
         Ok(())
@@ -242,14 +246,14 @@ impl<'a> Executor<'a> {
 
     /// Where the broker of a pod listens now.
     fn broker_address(&self, group: i32, ordinal: i32) -> Result<String, StepError> {
-        let build = self.parts.build();
+        let build = self.handle.build();
         let name = build.names().broker_pod(group, ordinal);
-        let pod = self.parts.pod(&name).map_err(StepError::NotThere)?;
+        let pod = self.handle.pod(&name).map_err(StepError::NotThere)?;
         broker_address(&pod).map_err(|reason| StepError::NotThere(format!("pod {name}: {reason}")))
     }
 
     fn name_server(&self, name: &str) -> Result<String, StepError> {
-        self.parts
+        self.handle
             .name_server_address(name)
             .map_err(|reason| StepError::NotThere(format!("NameServer {name}: {reason}")))
     }
@@ -277,7 +281,7 @@ impl<'a> Executor<'a> {
             Err(StepError::Ask(error)) if error.code().is_some() => error,
             other => return other,
         };
-        let pod = self.parts.build().names().broker_pod(group, ordinal);
+        let pod = self.handle.build().names().broker_pod(group, ordinal);
         let uid = self
             .observed
             .groups
@@ -321,12 +325,12 @@ impl<'a> Executor<'a> {
             });
         if is_added && self.observed.opened_once() {
             let master = self.broker_address(group, ordinal)?;
-            Box::pin(users::seed(self.parts, &master))
+            Box::pin(users::seed(self.handle, &master))
                 .await
                 .map_err(StepError::Users)?;
             Box::pin(self.copy_quotas(&master)).await?;
         }
-        if let Some(object) = self.parts.group(group) {
+        if let Some(object) = self.handle.group(group) {
             let mut status = object.status.clone().unwrap_or_default();
             status.opened = true;
             // Another removal must not go on from what an earlier one had found.
@@ -335,7 +339,7 @@ impl<'a> Executor<'a> {
                 .write_status(&object, object.status.as_ref(), &status)
                 .await?;
         }
-        Box::pin(volumes::mark(self.parts, group, false)).await?;
+        Box::pin(volumes::mark(self.handle, group, false)).await?;
         self.permit(group, ordinal, READ_WRITE).await
     }
 
@@ -372,13 +376,13 @@ impl<'a> Executor<'a> {
 
     async fn copy_metadata(&self, from: i32, to: i32) -> Result<(), StepError> {
         let admin = self.admin();
-        let cluster = self.parts.cluster.cluster_name();
+        let cluster = self.handle.cluster.cluster_name();
         let of = |group: i32| -> Result<_, StepError> {
             let master = self.observed.groups.get(&group).and_then(GroupSeen::master);
             let ordinal = master.ok_or_else(|| {
                 StepError::NotThere(format!("group {group} has no master that responds"))
             })?;
-            let name = self.parts.build().names().broker_name(group);
+            let name = self.handle.build().names().broker_name(group);
             Ok((self.broker_address(group, ordinal)?, name))
         };
         let ((source, source_name), (target, target_name)) = (of(from)?, of(to)?);
@@ -388,7 +392,7 @@ impl<'a> Executor<'a> {
         )?;
         let mut all = all.shared(&crate::live::topics::placed(
             self.context(),
-            self.parts.cluster,
+            self.handle.cluster,
         ));
         if (self.observed.groups.get(&to)).is_some_and(GroupSeen::has_own_settings) {
             all = all.missing_in(&has);
@@ -420,7 +424,7 @@ impl<'a> Executor<'a> {
         let context = self.context();
         context
             .writer
-            .label_role(self.parts.namespace(), pod, uid, labels, annotations)
+            .label_role(self.handle.namespace(), pod, uid, labels, annotations)
             .await?;
         context.metrics.wrote("Pod");
         Ok(())
@@ -430,7 +434,7 @@ impl<'a> Executor<'a> {
         let size = ByteQuantity::of(bytes).to_string();
         let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
         let (context, kind) = (self.context(), Kind::PersistentVolumeClaim);
-        let namespace = self.parts.namespace();
+        let namespace = self.handle.namespace();
         context.writer.merge(namespace, kind, claim, &patch).await?;
         context.metrics.wrote("PersistentVolumeClaim");
         Ok(())
@@ -443,7 +447,7 @@ impl<'a> Executor<'a> {
         from: &[String],
     ) -> Result<(), StepError> {
         let admin = self.admin();
-        let cluster = ClusterName::parse(self.parts.cluster.cluster_name())?;
+        let cluster = ClusterName::parse(self.handle.cluster.cluster_name())?;
         let broker = BrokerName::parse(broker_name)?;
         tracing::info!(group, broker_name, "unregistering the group");
         for address in from {
@@ -461,7 +465,7 @@ impl<'a> Executor<'a> {
 
     /// Before anything of a group goes, its status says so: whoever looks next goes on from there.
     async fn mark_drained(&self, group: i32) -> Result<(), StepError> {
-        let Some(object) = self.parts.group(group) else {
+        let Some(object) = self.handle.group(group) else {
             return Ok(());
         };
         let mut status = object.status.clone().unwrap_or_default();
@@ -484,7 +488,7 @@ impl<'a> Executor<'a> {
     /// Everything of a group belongs to its `BrokerGroup` and is collected after it. Without its disks
     /// the controllers must forget it too: members with new ones could never be elected.
     async fn remove(&self, group: i32) -> Result<(), StepError> {
-        let Some(object) = self.parts.group(group) else {
+        let Some(object) = self.handle.group(group) else {
             return Ok(());
         };
         let ruled = object
@@ -499,7 +503,7 @@ impl<'a> Executor<'a> {
                 controllers.forget(&name, &[]).await?;
             }
         }
-        Box::pin(volumes::mark(self.parts, group, true)).await?;
+        Box::pin(volumes::mark(self.handle, group, true)).await?;
         let uid = object.uid().unwrap_or_default();
         self.delete(Kind::BrokerGroup, &object.name_any(), &uid)
             .await

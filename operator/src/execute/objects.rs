@@ -3,7 +3,7 @@
 use crate::apply::{Applied, ApplyError, Class};
 use crate::build::{Kind, Object};
 use crate::live::addresses::in_file;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::Component;
 use crate::runtime::context::ReconcileError;
 use kube::api::PropagationPolicy;
@@ -16,7 +16,7 @@ use std::time::Duration;
 /// Kubernetes tells that a Service is gone before it frees the address.
 const FREED_WITHIN: Duration = Duration::from_secs(1);
 
-impl Parts<'_> {
+impl ClusterHandle<'_> {
     /// Applies what is missing or differs, and removes what nobody wants any more.
     pub(crate) async fn apply(
         self,
@@ -67,10 +67,10 @@ impl Parts<'_> {
 }
 
 /// The address that the configuration files of group `index` have for a Service.
-fn written_down(parts: Parts<'_>, index: i32, service: &str) -> Option<IpAddr> {
-    let (build, names) = (parts.build(), parts.build().names());
+fn written_down(handle: ClusterHandle<'_>, index: i32, service: &str) -> Option<IpAddr> {
+    let (build, names) = (handle.build(), handle.build().names());
     let inside = build.advertised_from() == AdvertisedFrom::Service && !build.is_balanced();
-    let (pod, key) = (0..parts.members(index)).find_map(|ordinal| {
+    let (pod, key) = (0..handle.members(index)).find_map(|ordinal| {
         let pod = names.broker_pod(index, ordinal);
         if service == names.broker_pod_replication(index, ordinal) {
             Some((pod, "brokerIP2"))
@@ -78,28 +78,28 @@ fn written_down(parts: Parts<'_>, index: i32, service: &str) -> Option<IpAddr> {
             (inside && service == pod).then_some((pod, "brokerIP1"))
         }
     })?;
-    in_file(parts, index, &pod, key)?.parse().ok()
+    in_file(handle, index, &pod, key)?.parse().ok()
 }
 
 /// Makes a deleted Service of group `index` anew at the address that it had; none if `object` is no such
 /// Service, or if that address has been refused for [`FREED_WITHIN`]. Until then the error brings another pass.
 async fn restore(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     index: i32,
     object: &Object,
 ) -> Result<Option<Applied>, ApplyError> {
-    let (context, namespace) = (parts.context, parts.namespace());
+    let (context, namespace) = (handle.context, handle.namespace());
 
-    if object.kind != Kind::Service || parts.service(&object.name).is_some() {
+    if object.kind != Kind::Service || handle.service(&object.name).is_some() {
         return Ok(None);
     }
-    let Some(address) = written_down(parts, index, &object.name) else {
+    let Some(address) = written_down(handle, index, &object.name) else {
         return Ok(None);
     };
     // The hash stays that of the Service as it is built, which is then found to be the same.
     let mut placed = object.clone();
     placed.value["spec"]["clusterIP"] = json!(address.to_string());
-    let about = parts.cluster.object_ref(&());
+    let about = handle.cluster.object_ref(&());
     let (refusals, name) = (&context.refused_addresses, object.name.clone());
     match context.ensure(namespace, &placed, &about).await {
         Ok(applied) => {

@@ -29,7 +29,7 @@ pub(crate) struct Failure {
 impl Executor<'_> {
     /// The only way to take a step.
     pub(crate) async fn run(self, steps: &[Step]) -> Execution {
-        let cluster = key(self.parts.cluster);
+        let cluster = key(self.handle.cluster);
         let mut execution = Execution::default();
         for step in steps {
             if execution.holds_up(step) {
@@ -47,7 +47,7 @@ impl Executor<'_> {
                 tracing::info!(cluster, %step, "step completed");
             }
             if let Some(note) = status::of_step(step) {
-                Box::pin(events::publish(self.parts, &note)).await;
+                Box::pin(events::publish(self.handle, &note)).await;
             }
             execution.completed.push(step.clone());
         }
@@ -57,14 +57,14 @@ impl Executor<'_> {
     async fn check_and_take(self, step: &Step, execution: &mut Execution) -> Result<(), StepError> {
         let fresh;
         let observed = if step.needs_fresh_state() {
-            fresh = Box::pin(observe::cluster(self.parts)).await;
+            fresh = Box::pin(observe::cluster(self.handle)).await;
             &fresh
         } else {
             self.observed
         };
         if let Err(refusal) = guard::check(observed, self.desired, step, &execution.completed) {
-            let cluster = self.parts.cluster.object_ref(&());
-            let events = &self.parts.context.events;
+            let cluster = self.handle.cluster.object_ref(&());
+            let events = &self.handle.context.events;
             events
                 .tell(&cluster, EventReason::StepRefused, &refusal.to_string())
                 .await;

@@ -4,7 +4,7 @@
 //! certificate whose CA was not stored.
 
 use super::{Executor, StepError};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::secret::{SecretError, SecretUpdate};
 use crate::live::security::Secrets;
 use crate::live::servers::Servers;
@@ -14,11 +14,11 @@ use rmq_operator_api::{EventReason, SecurityStage, SecurityStatus};
 impl Executor<'_> {
     /// Compares again, because neither a step nor the observed state may hold a key.
     pub(super) async fn apply_secrets(&self) -> Result<(), StepError> {
-        let parts = self.parts;
-        let secrets = Secrets::compare(parts, &self.observed.security).await;
+        let handle = self.handle;
+        let secrets = Secrets::compare(handle, &self.observed.security).await;
         if let Some(request) = &secrets.certificate {
-            let cluster = parts.cluster.object_ref(&());
-            let applied = parts.context.ensure(parts.namespace(), request, &cluster);
+            let cluster = handle.cluster.object_ref(&());
+            let applied = handle.context.ensure(handle.namespace(), request, &cluster);
             applied.await.map_err(|error| SecretError::Unusable {
                 name: request.name.clone(),
                 problem: format!(
@@ -27,13 +27,13 @@ impl Executor<'_> {
             })?;
         }
         for update in secrets.updates {
-            Box::pin(write_secret(parts, update)).await?;
+            Box::pin(write_secret(handle, update)).await?;
         }
         secrets.error.map_or(Ok(()), |error| Err(error.into()))
     }
 
     pub(super) async fn set_security_stage(&self, stage: SecurityStage) -> Result<(), StepError> {
-        let Parts { context, cluster } = self.parts;
+        let ClusterHandle { context, cluster } = self.handle;
         let before = cluster.status.as_ref();
         let mut status = before.cloned().unwrap_or_default();
         status.security = Some(SecurityStatus {
@@ -46,7 +46,7 @@ impl Executor<'_> {
 }
 
 pub(crate) async fn write_secret(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     mut update: SecretUpdate<'_>,
 ) -> Result<(), SecretError> {
     let has_replaced = update.stored.put(&update.edited).await?;
@@ -54,11 +54,11 @@ pub(crate) async fn write_secret(
         return Ok(());
     }
     if update.refreshes_pods {
-        Servers::of(parts).refresh(&update.stored).await;
+        Servers::of(handle).refresh(&update.stored).await;
     }
     if let Some(text) = &update.event {
-        let cluster = parts.cluster.object_ref(&());
-        let events = &parts.context.events;
+        let cluster = handle.cluster.object_ref(&());
+        let events = &handle.context.events;
         events
             .tell(&cluster, EventReason::CertificatesChanged, text)
             .await;

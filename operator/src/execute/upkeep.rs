@@ -13,7 +13,7 @@ impl Executor<'_> {
     pub(super) async fn upkeep(&self, upkeep: &Upkeep) -> Result<(), StepError> {
         match upkeep {
             Upkeep::RecordStateFormats(formats) => {
-                let name = self.parts.set_name(Component::Controllers);
+                let name = self.handle.set_name(Component::Controllers);
                 let text = json!(formats).to_string();
                 let metadata = json!({"annotations": {state_format::ANNOTATION: text}});
                 self.patch_metadata(Kind::StatefulSet, &name, metadata)
@@ -34,7 +34,7 @@ impl Executor<'_> {
             }
             Upkeep::SetDefaultQuota { group } => self.set_default_quota(*group).await,
             Upkeep::DisableTeamUsers { prefix } => {
-                let outcome = Box::pin(users::disable_team(self.parts, prefix)).await;
+                let outcome = Box::pin(users::disable_team(self.handle, prefix)).await;
                 outcome.into_complete().map(drop).map_err(StepError::Users)
             }
             Upkeep::MarkScratchVolumes(pods) => {
@@ -49,17 +49,17 @@ impl Executor<'_> {
     }
 
     async fn store_manifest(&self, group: i32, text: &str) -> Result<(), StepError> {
-        let master = archive::master_address(self.parts, self.observed, group)
+        let master = archive::master_address(self.handle, self.observed, group)
             .map_err(StepError::NotThere)?;
         self.admin().put_archive_manifest(&master, text).await?;
         Ok(())
     }
 
     async fn set_default_quota(&self, group: i32) -> Result<(), StepError> {
-        let master = masters::master_address(self.parts, group).map_err(StepError::NotThere)?;
-        let spec = self.parts.cluster.spec.default_user_quota.as_deref();
+        let master = masters::master_address(self.handle, group).map_err(StepError::NotThere)?;
+        let spec = self.handle.cluster.spec.default_user_quota.as_deref();
         if let Some(quota) = QuotaWish::of_default(spec, true).map_err(StepError::Users)? {
-            let tables = &self.parts.context.quota_tables;
+            let tables = &self.handle.context.quota_tables;
             quota.apply(&self.admin(), &master, tables).await?;
         }
         Ok(())
@@ -72,8 +72,8 @@ impl Executor<'_> {
         metadata: Value,
     ) -> Result<(), StepError> {
         let patch = json!({"metadata": metadata});
-        let namespace = self.parts.namespace();
-        let writer = &self.parts.context.writer;
+        let namespace = self.handle.namespace();
+        let writer = &self.handle.context.writer;
         Ok(writer.merge(namespace, kind, name, &patch).await?)
     }
 }

@@ -3,7 +3,7 @@
 use crate::live::accounts::passwords_of;
 use crate::live::acls::{acl_of, ensure_access_control};
 use crate::live::declared::in_force;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::secret::now;
 use crate::live::teams::{disable_users, granted_objects};
 use crate::resources::outcome::Outcome;
@@ -15,16 +15,16 @@ use rmq_operator_api::User;
 
 /// Gives a new group the declared users before clients are routed to it. Objects that cannot be applied anywhere
 /// report that themselves and do not hold the group up.
-pub(super) async fn seed(parts: Parts<'_>, master: &str) -> Result<(), String> {
-    if ensure_access_control(parts).is_err() {
+pub(super) async fn seed(handle: ClusterHandle<'_>, master: &str) -> Result<(), String> {
+    if ensure_access_control(handle).is_err() {
         return Ok(());
     }
-    let admin = parts.admin();
-    for user in in_force::<User>(parts, |_| true) {
-        let passwords = passwords_of(&user, parts)
+    let admin = handle.admin();
+    for user in in_force::<User>(handle, |_| true) {
+        let passwords = passwords_of(&user, handle)
             .await
             .map_err(|error| error.to_string())?;
-        if let (Some(passwords), Ok(acl)) = (passwords, acl_of(user.username(), parts)) {
+        if let (Some(passwords), Ok(acl)) = (passwords, acl_of(user.username(), handle)) {
             let failed = |error: AskError| format!("User {}: {error}", user.name_any());
             let account = Account {
                 info: &user_info(&user, &passwords, now()),
@@ -37,10 +37,10 @@ pub(super) async fn seed(parts: Parts<'_>, master: &str) -> Result<(), String> {
 }
 
 /// Disables the users under a prefix, except those that the cluster's owner or a remaining grant declares.
-pub(super) async fn disable_team(parts: Parts<'_>, prefix: &str) -> Outcome {
+pub(super) async fn disable_team(handle: ClusterHandle<'_>, prefix: &str) -> Outcome {
     let has_prefix = |user: &User| user.username().starts_with(prefix);
-    let mut spared = in_force(parts, has_prefix);
-    spared.extend(granted_objects(parts, has_prefix));
+    let mut spared = in_force(handle, has_prefix);
+    spared.extend(granted_objects(handle, has_prefix));
     let is_spared = |name: &str| spared.iter().any(|user| user.username() == name);
-    disable_users(parts, &|name| name.starts_with(prefix) && !is_spared(name)).await
+    disable_users(handle, &|name| name.starts_with(prefix) && !is_spared(name)).await
 }

@@ -6,7 +6,7 @@ use super::{Executor, StepError};
 use crate::build::{HTTP_PORT_NAME, Kind};
 use crate::live::addresses::named;
 use crate::live::kept_volumes::claims;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::{Component, ObjectId, TemporaryPhase, VolumeSeen};
 use crate::observe::page;
 use crate::runtime::context::ReconcileError;
@@ -22,8 +22,8 @@ type Done = Result<(), StepError>;
 
 impl Executor<'_> {
     async fn annotate(&self, kind: Kind, name: &str, key: &str, value: Option<String>) -> Done {
-        let context = self.parts.context;
-        let namespace = self.parts.namespace();
+        let context = self.handle.context;
+        let namespace = self.handle.namespace();
         let patch = json!({"metadata": {"annotations": {key: value}}});
         context.writer.merge(namespace, kind, name, &patch).await?;
         context.metrics.wrote(&kind.to_string());
@@ -31,14 +31,14 @@ impl Executor<'_> {
     }
 
     pub(super) async fn set_temporary(&self, group: i32, to: Option<TemporaryPhase>) -> Done {
-        let name = self.parts.build().names().group(group);
+        let name = self.handle.build().names().group(group);
         let text = to.map(|phase| json!(phase).to_string());
         self.annotate(Kind::BrokerGroup, &name, ANNOTATION_TEMPORARY, text)
             .await
     }
 
     pub(super) async fn recreate_set(&self, component: Component, uid: &str) -> Done {
-        let name = self.parts.set_name(component);
+        let name = self.handle.set_name(component);
         let prefix = format!("data-{name}-");
         let kind = Kind::PersistentVolumeClaim;
         let set = component.set(self.observed);
@@ -93,7 +93,7 @@ impl Executor<'_> {
         let Some(name) = name.filter(|_| !self.desired.scale_in.delete_volumes) else {
             return Ok(());
         };
-        let api: Api<PersistentVolume> = Api::all(self.parts.context.client.clone());
+        let api: Api<PersistentVolume> = Api::all(self.handle.context.client.clone());
         let patch = Patch::Merge(json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}}));
         let patched = Box::pin(api.patch_metadata(name, &PatchParams::default(), &patch)).await;
         patched.map_err(|error| StepError::Retain(name.clone(), error.to_string()))?;
@@ -115,10 +115,10 @@ impl Executor<'_> {
         if !by_force {
             return self.delete(Kind::Pod, name, uid).await;
         }
-        let writer = &self.parts.context.writer;
-        let namespace = self.parts.namespace();
+        let writer = &self.handle.context.writer;
+        let namespace = self.handle.namespace();
         writer.force_delete_pod(namespace, name, uid).await?;
-        self.parts.context.metrics.wrote("Pod");
+        self.handle.context.metrics.wrote("Pod");
         Ok(())
     }
 
@@ -141,7 +141,7 @@ impl Executor<'_> {
         } else if seen.is_some_and(|server| server.ready) {
             // The controller that was replaced last is ready before it has caught up.
             let page = self
-                .parts
+                .handle
                 .pod(name)
                 .and_then(|pod| named(&pod, HTTP_PORT_NAME));
             if !page::risks(&page.map_err(StepError::NotThere)?)
@@ -166,10 +166,10 @@ impl Executor<'_> {
         let views = self.observed.name_servers.views.iter();
         let running = views.filter(|(_, view)| view.known().is_some());
         let addresses: Vec<String> = running
-            .flat_map(|(name, _)| self.parts.name_server_address(name))
+            .flat_map(|(name, _)| self.handle.name_server_address(name))
             .collect();
         self.admin().share_kv(&addresses).await?;
-        let service = self.parts.build().names().name_server();
+        let service = self.handle.build().names().name_server();
         self.annotate(Kind::Service, &service, ANNOTATION_REPLACED_POD, replaced)
             .await
     }
@@ -177,16 +177,19 @@ impl Executor<'_> {
 
 /// Records on every volume of a group whether it is drained.
 pub(super) async fn mark(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     group: i32,
     is_drained: bool,
 ) -> Result<(), ReconcileError> {
-    let (context, value) = (parts.context, is_drained.to_string());
-    for (index, claim) in claims(parts) {
+    let (context, value) = (handle.context, is_drained.to_string());
+    for (index, claim) in claims(handle) {
         if index == group && claim.annotations().get(ANNOTATION_DRAINED) != Some(&value) {
             let patch = json!({"metadata": {"annotations": {ANNOTATION_DRAINED: value}}});
             let (kind, name) = (Kind::PersistentVolumeClaim, claim.name_any());
-            (context.writer.merge(parts.namespace(), kind, &name, &patch)).await?;
+            (context
+                .writer
+                .merge(handle.namespace(), kind, &name, &patch))
+            .await?;
             context.metrics.wrote("PersistentVolumeClaim");
         }
     }

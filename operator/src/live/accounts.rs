@@ -3,7 +3,7 @@
 //! **Invariant:** the key that encrypts stored passwords is never replaced, and lasts as long as the volumes.
 
 use super::declared::{Stored, in_force};
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use super::secret::{self, SecretError, SecretUpdate, StoredSecret};
 use crate::security::certificates::Files;
 use crate::security::files::{ADMINS, USERS_KEY};
@@ -15,10 +15,10 @@ use rmq_operator_api::{AclPolicy, RetainPolicy, User};
 
 /// The write that the key for stored passwords needs.
 pub(crate) async fn users_key_update(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     is_in_use: bool,
 ) -> Result<Option<SecretUpdate<'_>>, SecretError> {
-    let secret = StoredSecret::read(parts, parts.build().names().users_key_secret()).await?;
+    let secret = StoredSecret::read(handle, handle.build().names().users_key_secret()).await?;
     let mut files = secret.files();
     if !files.contains_key(USERS_KEY) {
         if is_in_use {
@@ -31,8 +31,8 @@ pub(crate) async fn users_key_update(
         // The user has provided or restored it.
         return Ok(None);
     }
-    let deletes_volumes = parts.cluster.spec.deletion_policy.pvc == RetainPolicy::Delete;
-    let owner = parts
+    let deletes_volumes = handle.cluster.spec.deletion_policy.pvc == RetainPolicy::Delete;
+    let owner = handle
         .cluster
         .controller_owner_ref(&())
         .filter(|_| deletes_volumes);
@@ -41,19 +41,19 @@ pub(crate) async fn users_key_update(
 
 /// The write that gives the super users to the NameServers and controllers, which cannot read the brokers' table.
 pub(crate) async fn admins_update(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
 ) -> Result<Option<SecretUpdate<'_>>, SecretError> {
-    let names = parts.build().names();
+    let names = handle.build().names();
     // Read first, so that the write fails if another reconcile has published newer passwords meanwhile.
-    let secret = StoredSecret::read(parts, names.admins_secret()).await?;
+    let secret = StoredSecret::read(handle, names.admins_secret()).await?;
     let mut admins = Vec::new();
-    for user in in_force(parts, is_admin) {
-        if let Some(passwords) = passwords_of(&user, parts).await? {
+    for user in in_force(handle, is_admin) {
+        if let Some(passwords) = passwords_of(&user, handle).await? {
             admins.extend(passwords.admin_entries(&user, secret::now()));
         }
     }
     let files = Files::from([(ADMINS.to_owned(), serde_json::json!(admins).to_string())]);
-    let update = secret.into_update(files, parts.cluster.controller_owner_ref(&()))?;
+    let update = secret.into_update(files, handle.cluster.controller_owner_ref(&()))?;
     Ok(update.map(|update| SecretUpdate {
         refreshes_pods: true,
         ..update
@@ -63,19 +63,19 @@ pub(crate) async fn admins_update(
 /// What the user's own reconcile has stored, if it has come that far.
 pub(crate) async fn passwords_of(
     user: &User,
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
 ) -> Result<Option<Passwords>, SecretError> {
-    let secret = StoredSecret::read(parts, user.secret_name()).await?;
+    let secret = StoredSecret::read(handle, user.secret_name()).await?;
     Ok(Passwords::read(&secret.files()).filter(|_| !secret.is_foreign()))
 }
 
 /// A User or AclPolicy that the brokers do not have yet. Its clients would be locked out.
-pub(crate) fn first_unready(parts: Parts<'_>) -> Option<String> {
-    unready::<User>(parts).or_else(|| unready::<AclPolicy>(parts))
+pub(crate) fn first_unready(handle: ClusterHandle<'_>) -> Option<String> {
+    unready::<User>(handle).or_else(|| unready::<AclPolicy>(handle))
 }
 
-fn unready<K: Stored>(parts: Parts<'_>) -> Option<String> {
-    let found = in_force::<K>(parts, |_| true).into_iter().find(|object| {
+fn unready<K: Stored>(handle: ClusterHandle<'_>) -> Option<String> {
+    let found = in_force::<K>(handle, |_| true).into_iter().find(|object| {
         let holds = |ready: &Condition| {
             ready.status == "True" && ready.observed_generation == object.meta().generation
         };

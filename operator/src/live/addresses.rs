@@ -3,7 +3,7 @@
 //! **Invariant:** a broker learns address and port at its start, so both stay good until its pod is
 //! replaced: its Services follow another port only then, and one that was deleted asks for its old address.
 
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use super::workloads::{ordinal_of, pod_address};
 use crate::build::config::Keys;
 use crate::build::network::BrokerPorts;
@@ -34,9 +34,9 @@ pub(crate) fn named(pod: &Pod, name: &str) -> Result<String, String> {
 }
 
 /// The ports with which the brokers' present pods were started.
-pub(crate) fn broker_ports(parts: Parts<'_>) -> BrokerPorts {
-    let (pods, mut ports) = (&parts.context.stores.pods, BrokerPorts::new());
-    for pod in pods.of_cluster(parts.namespace(), &parts.cluster.name_any()) {
+pub(crate) fn broker_ports(handle: ClusterHandle<'_>) -> BrokerPorts {
+    let (pods, mut ports) = (&handle.context.stores.pods, BrokerPorts::new());
+    for pod in pods.of_cluster(handle.namespace(), &handle.cluster.name_any()) {
         if let Some(Ok(index)) = pod.labels().get(LABEL_GROUP).map(|index| index.parse())
             && let Some(port) = port_of(&pod, "remoting")
         {
@@ -47,12 +47,12 @@ pub(crate) fn broker_ports(parts: Parts<'_>) -> BrokerPorts {
 }
 
 /// The Services that lead to pods of group `index` with an earlier port: they stay as they are.
-pub(crate) fn still_used(parts: Parts<'_>, index: i32) -> BTreeSet<String> {
-    let (build, stores) = (parts.build(), &parts.context.stores);
+pub(crate) fn still_used(handle: ClusterHandle<'_>, index: i32) -> BTreeSet<String> {
+    let (build, stores) = (handle.build(), &handle.context.stores);
     let (names, label) = (build.names(), index.to_string());
-    let kind_of = |name: &str| parts.service(name)?.spec.as_ref()?.type_.clone();
+    let kind_of = |name: &str| handle.service(name)?.spec.as_ref()?.type_.clone();
     let mut used = BTreeSet::new();
-    for pod in stores.pods.of_cluster(parts.namespace(), names.cluster()) {
+    for pod in stores.pods.of_cluster(handle.namespace(), names.cluster()) {
         let own = pod.name_any();
         if pod.labels().get(LABEL_GROUP) == Some(&label)
             && let (Some(port), Some(ordinal)) = (port_of(&pod, "remoting"), ordinal_of(&own))
@@ -71,14 +71,19 @@ pub(crate) fn still_used(parts: Parts<'_>, index: i32) -> BTreeSet<String> {
 }
 
 /// What the configuration file of a pod of group `index` has for a key.
-pub(crate) fn in_file(parts: Parts<'_>, index: i32, pod: &str, key: &str) -> Option<String> {
-    file(parts, index, pod)?.remove(key)
+pub(crate) fn in_file(
+    handle: ClusterHandle<'_>,
+    index: i32,
+    pod: &str,
+    key: &str,
+) -> Option<String> {
+    file(handle, index, pod)?.remove(key)
 }
 
 /// The configuration file of a pod of group `index`.
-pub(crate) fn file(parts: Parts<'_>, index: i32, pod: &str) -> Option<Keys> {
-    let maps = &parts.context.stores.config_maps;
-    let files = maps.named(parts.namespace(), &parts.build().names().group(index))?;
+pub(crate) fn file(handle: ClusterHandle<'_>, index: i32, pod: &str) -> Option<Keys> {
+    let maps = &handle.context.stores.config_maps;
+    let files = maps.named(handle.namespace(), &handle.build().names().group(index))?;
     let text = files.data.as_ref()?.get(&format!("{pod}.conf"))?;
     java_properties::parse_map(text.as_bytes()).ok()
 }

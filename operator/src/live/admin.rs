@@ -1,14 +1,14 @@
 //! The client with which the operator reaches a cluster's servers.
 
 use super::address_map;
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use super::secret::{SecretError, StoredSecret, now};
 use crate::runtime::context::key;
 use crate::security::certificates::Material;
 use rmq_admin::AdminClient;
 use rmq_operator_api::LinkStage;
 
-impl Parts<'_> {
+impl ClusterHandle<'_> {
     /// The client for the cluster's servers, with the identity that was loaded last.
     pub(crate) fn admin(self) -> AdminClient {
         let addresses = self.build().names().name_server_addresses();
@@ -38,28 +38,28 @@ impl Parts<'_> {
 
 /// Reads the servers' Secret and makes it the operator's own identity toward the cluster.
 pub(crate) async fn load_identity(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     now: i64,
 ) -> Result<(StoredSecret<'_>, Option<Material>), SecretError> {
-    let names = parts.build().names();
-    let secret = StoredSecret::read(parts, names.peer_secret()).await?;
+    let names = handle.build().names();
+    let secret = StoredSecret::read(handle, names.peer_secret()).await?;
     let material = Material::read(&secret.files(), &names.peer_name(), now).ok();
     if let Some(material) = &material {
-        identify(parts, &secret, material)?;
+        identify(handle, &secret, material)?;
     }
     Ok((secret, material))
 }
 
 fn identify(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     secret: &StoredSecret<'_>,
     material: &Material,
 ) -> Result<(), SecretError> {
-    let peer_name = parts.build().names().peer_name();
-    let identified = parts
+    let peer_name = handle.build().names().peer_name();
+    let identified = handle
         .context
         .admin
-        .identify(&key(parts.cluster), secret.version(), || {
+        .identify(&key(handle.cluster), secret.version(), || {
             material.peer(&peer_name)
         });
     identified.map_err(|error| secret.unusable(error))

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** of the objects with one name on the brokers, the one with the lowest [`rank`] manages it.
 
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use crate::build::Kind;
 use crate::runtime::scope::{Guarded, Stores, Watched};
 use crate::runtime::store::Store;
@@ -87,8 +87,11 @@ pub(crate) fn rank<K: Declared>(object: &K) -> (bool, Option<Time>, Option<Strin
 }
 
 /// The cluster owner's `selected` objects, without those that are being deleted or have lost a name conflict.
-pub(crate) fn in_force<K: Stored>(parts: Parts<'_>, selected: impl Fn(&K) -> bool) -> Vec<K> {
-    let mut all = objects(parts, None, |object: &K| !object.needs_grant());
+pub(crate) fn in_force<K: Stored>(
+    handle: ClusterHandle<'_>,
+    selected: impl Fn(&K) -> bool,
+) -> Vec<K> {
+    let mut all = objects(handle, None, |object: &K| !object.needs_grant());
     let mut names = HashSet::new();
     all.retain(|object| {
         K::KIND == Kind::AclPolicy || names.insert(object.stored_name().to_owned())
@@ -99,13 +102,13 @@ pub(crate) fn in_force<K: Stored>(parts: Parts<'_>, selected: impl Fn(&K) -> boo
 
 /// The `selected` objects in any namespace that name the cluster, and `name` on its brokers, by [`rank`].
 pub(crate) fn objects<K: Stored>(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     name: Option<&str>,
     selected: impl Fn(&K) -> bool,
 ) -> Vec<K> {
-    let mut key = vec![parts.namespace(), parts.build().names().cluster()];
+    let mut key = vec![handle.namespace(), handle.build().names().cluster()];
     key.extend(name);
-    let all = K::store(&parts.context.stores).under(&key);
+    let all = K::store(&handle.context.stores).under(&key);
     let all = all.iter().filter_map(|object| object.0.as_ref().ok());
     let mut all: Vec<K> = all.filter(|object| selected(object)).cloned().collect();
     all.sort_by_cached_key(rank);

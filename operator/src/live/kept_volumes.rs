@@ -3,7 +3,7 @@
 //! **Invariant:** the record is on the PVC, which outlives the group and the cluster. It says `false` before the
 //! group accepts a send, and `true` only once its messages were drained or given up.
 
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use rmq_operator_api::keys::{ANNOTATION_DRAINED, LABEL_GROUP};
@@ -11,25 +11,25 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The volumes that may hold messages and that no group serves, each after the index of its group.
-pub(crate) fn undrained(parts: Parts<'_>) -> BTreeSet<(i32, String)> {
+pub(crate) fn undrained(handle: ClusterHandle<'_>) -> BTreeSet<(i32, String)> {
     let is_drained =
         |claim: &PersistentVolumeClaim| match claim.annotations().get(ANNOTATION_DRAINED) {
             Some(value) => value == "true",
             // Earlier operators kept no record, but drained every group that this very cluster gave up.
-            None => claim.creation_timestamp() >= parts.cluster.creation_timestamp(),
+            None => claim.creation_timestamp() >= handle.cluster.creation_timestamp(),
         };
     let is_served =
-        |index| index < parts.cluster.spec.brokers.groups || parts.group(index).is_some();
-    claims(parts)
+        |index| index < handle.cluster.spec.brokers.groups || handle.group(index).is_some();
+    claims(handle)
         .into_iter()
         .filter(|(index, claim)| !is_served(*index) && !is_drained(claim))
         .map(|(index, claim)| (index, claim.name_any()))
         .collect()
 }
 
-pub(crate) fn claims(parts: Parts<'_>) -> Vec<(i32, Arc<PersistentVolumeClaim>)> {
-    let all = &parts.context.stores.claims;
-    all.of_cluster(parts.namespace(), &parts.cluster.name_any())
+pub(crate) fn claims(handle: ClusterHandle<'_>) -> Vec<(i32, Arc<PersistentVolumeClaim>)> {
+    let all = &handle.context.stores.claims;
+    all.of_cluster(handle.namespace(), &handle.cluster.name_any())
         .into_iter()
         .filter(|claim| claim.metadata.deletion_timestamp.is_none())
         .filter_map(|claim| Some((claim.labels().get(LABEL_GROUP)?.parse().ok()?, claim)))

@@ -1,7 +1,7 @@
 //! The master of each broker group, as the group's status names it.
 
 use super::addresses::broker_address;
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use crate::build::migrate;
 use crate::resources::brokers::{Host, Master};
 use crate::resources::outcome::Outcome;
@@ -13,24 +13,24 @@ use std::collections::BTreeSet;
 
 /// The master of every group of a cluster, as its status names it: any member may be it.
 pub(crate) fn masters(context: &Context, cluster: &RocketMQCluster) -> Vec<Master> {
-    let parts = Parts { context, cluster };
+    let handle = ClusterHandle { context, cluster };
     let all = 0..cluster.spec.brokers.groups;
-    all.map(|index| master(parts, index)).collect()
+    all.map(|index| master(handle, index)).collect()
 }
 
 /// The masters of the groups that are being removed and not drained yet.
 pub(crate) fn masters_that_go(context: &Context, cluster: &RocketMQCluster) -> Vec<Master> {
-    let parts = Parts { context, cluster };
-    let going = undrained(parts).split_off(&cluster.spec.brokers.groups);
-    going.into_iter().map(|at| master(parts, at)).collect()
+    let handle = ClusterHandle { context, cluster };
+    let going = undrained(handle).split_off(&cluster.spec.brokers.groups);
+    going.into_iter().map(|at| master(handle, at)).collect()
 }
 
-fn master(parts: Parts<'_>, index: i32) -> Master {
+fn master(handle: ClusterHandle<'_>, index: i32) -> Master {
     Master {
         index,
-        broker: parts.build().names().broker_name(index),
-        address: master_address(parts, index).and_then(|address| {
-            let entry = migrate::entry(parts.cluster, index);
+        broker: handle.build().names().broker_name(index),
+        address: master_address(handle, index).and_then(|address| {
+            let entry = migrate::entry(handle.cluster, index);
             if entry.is_some_and(GroupMigrationStatus::follows) {
                 return Err("it takes no changes before its cut-over".to_owned());
             }
@@ -40,9 +40,9 @@ fn master(parts: Parts<'_>, index: i32) -> Master {
 }
 
 /// Groups that have a `BrokerGroup` and may have messages.
-pub(crate) fn undrained(parts: Parts<'_>) -> BTreeSet<i32> {
-    let (stores, name) = (&parts.context.stores, parts.cluster.name_any());
-    let groups = stores.groups.of_cluster(parts.namespace(), &name);
+pub(crate) fn undrained(handle: ClusterHandle<'_>) -> BTreeSet<i32> {
+    let (stores, name) = (&handle.context.stores, handle.cluster.name_any());
+    let groups = stores.groups.of_cluster(handle.namespace(), &name);
     let undrained = groups.iter().filter_map(|group| {
         let group = group.0.as_ref().ok()?;
         let drain = group.status.as_ref().and_then(|s| s.drain.as_ref());
@@ -53,32 +53,35 @@ pub(crate) fn undrained(parts: Parts<'_>) -> BTreeSet<i32> {
 }
 
 /// Where the master that a group's status names listens.
-pub(crate) fn master_address(parts: Parts<'_>, index: i32) -> Result<String, String> {
-    let status = parts.group(index).and_then(|group| group.status);
+pub(crate) fn master_address(handle: ClusterHandle<'_>, index: i32) -> Result<String, String> {
+    let status = handle.group(index).and_then(|group| group.status);
     let master = status.and_then(|status| status.current_master);
     let pod = master.ok_or("it has no master")?.pod;
-    broker_address(&*parts.pod(&pod)?).map_err(|reason| format!("pod {pod}: {reason}"))
+    broker_address(&*handle.pod(&pod)?).map_err(|reason| format!("pod {pod}: {reason}"))
 }
 
 /// The master of every group that clients may still use, or will after its cut-over.
-pub(crate) fn every_master(parts: Parts<'_>) -> Vec<Master> {
-    let mut indexes = undrained(parts);
-    indexes.extend(0..parts.cluster.spec.brokers.groups);
+pub(crate) fn every_master(handle: ClusterHandle<'_>) -> Vec<Master> {
+    let mut indexes = undrained(handle);
+    indexes.extend(0..handle.cluster.spec.brokers.groups);
     let master = |index| Master {
         index,
-        broker: parts.build().names().broker_name(index),
-        address: master_address(parts, index),
+        broker: handle.build().names().broker_name(index),
+        address: master_address(handle, index),
     };
     indexes.into_iter().map(master).collect()
 }
 
 /// Sends a request about users to [`every_master`].
-pub(crate) async fn on_every_master<F>(parts: Parts<'_>, request: impl Fn(String) -> F) -> Outcome
+pub(crate) async fn on_every_master<F>(
+    handle: ClusterHandle<'_>,
+    request: impl Fn(String) -> F,
+) -> Outcome
 where
     F: Future<Output = Result<(), AskError>>,
 {
     let mut outcome = Outcome::default();
-    for master in every_master(parts) {
+    for master in every_master(handle) {
         let broker = master.broker;
         match master.address {
             Ok(address) => outcome.record(broker, Box::pin(request(address)).await.map(|()| true)),
@@ -89,17 +92,17 @@ where
 }
 
 /// The groups that a topic's fixed list of queues may name.
-pub(crate) fn hosts(parts: Parts<'_>) -> Vec<Host> {
-    let mut indexes = undrained(parts);
-    indexes.extend(0..parts.cluster.spec.brokers.groups);
+pub(crate) fn hosts(handle: ClusterHandle<'_>) -> Vec<Host> {
+    let mut indexes = undrained(handle);
+    indexes.extend(0..handle.cluster.spec.brokers.groups);
     let host = |index| {
-        let status = parts.group(index).and_then(|it| it.status);
+        let status = handle.group(index).and_then(|it| it.status);
         let status = status.unwrap_or_default();
         Host {
             index,
-            broker: parts.cluster.spec.brokers.broker_name(index),
-            address: master_address(parts, index).ok().filter(|_| status.opened),
-            leaves: index >= parts.cluster.spec.brokers.groups || status.drain.is_some(),
+            broker: handle.cluster.spec.brokers.broker_name(index),
+            address: master_address(handle, index).ok().filter(|_| status.opened),
+            leaves: index >= handle.cluster.spec.brokers.groups || status.drain.is_some(),
         }
     };
     indexes.into_iter().map(host).collect()

@@ -1,6 +1,6 @@
 //! One cluster as it exists in Kubernetes: its objects, Secrets, addresses and masters, and the objects that name it.
 //!
-//! [`objects::Parts`] is the handle. Observing and executing both go through it, so they mean the same objects.
+//! Observing and executing both go through [`objects::ClusterHandle`], so they mean the same objects.
 
 pub(crate) mod accounts;
 pub(crate) mod acls;

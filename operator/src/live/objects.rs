@@ -40,12 +40,12 @@ pub(crate) struct Made(Vec<(Kind, Found)>);
 
 /// One cluster and where its objects are looked up.
 #[derive(Clone, Copy)]
-pub(crate) struct Parts<'a> {
+pub(crate) struct ClusterHandle<'a> {
     pub(crate) context: &'a Context,
     pub(crate) cluster: &'a RocketMQCluster,
 }
 
-impl<'a> Parts<'a> {
+impl<'a> ClusterHandle<'a> {
     pub(crate) fn build(self) -> Build<'a> {
         Build {
             cluster: self.cluster,

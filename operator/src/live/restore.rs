@@ -8,7 +8,7 @@
 //! say that there was a restore, and their files whether it is over.
 
 use super::addresses::file;
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use crate::build::archive::{restore_record, restore_revision};
 use crate::build::labels::Component;
 use crate::model::units::time;
@@ -34,15 +34,15 @@ pub(crate) fn recorded<'a>(
     context: &Context,
 ) -> Cow<'a, RocketMQCluster> {
     let cluster: &RocketMQCluster = &given;
-    let parts = Parts { context, cluster };
+    let handle = ClusterHandle { context, cluster };
     let stored = restore_record(cluster);
     if stored.is_some_and(ClusterRestoreStatus::is_completed) {
         return given;
     }
-    let (stores, name) = (&parts.context.stores, cluster.name_any());
-    let mut sets = stores.stateful_sets.of_cluster(parts.namespace(), &name);
+    let (stores, name) = (&handle.context.stores, cluster.name_any());
+    let mut sets = stores.stateful_sets.of_cluster(handle.namespace(), &name);
     sets.retain(|set| set.labels().contains_key(LABEL_GROUP));
-    let claims = stores.claims.of_cluster(parts.namespace(), &name);
+    let claims = stores.claims.of_cluster(handle.namespace(), &name);
     let is_empty = sets.is_empty() && !claims.iter().any(|claim| has_data(claim, cluster));
     let record = if is_empty {
         // Nothing has begun, so the manifest may still change its mind.
@@ -54,7 +54,7 @@ pub(crate) fn recorded<'a>(
                 ..record
             })
     } else {
-        stored.cloned().or_else(|| recovered(parts, &sets))
+        stored.cloned().or_else(|| recovered(handle, &sets))
     };
     let record = record.map(|record| updated(cluster, record));
     if record.as_ref() != stored {
@@ -72,10 +72,10 @@ fn has_data(claim: &PersistentVolumeClaim, cluster: &RocketMQCluster) -> bool {
         || (component == Some(Component::Controller.as_str()) && is_older)
 }
 
-fn recovered(parts: Parts<'_>, sets: &[Arc<StatefulSet>]) -> Option<ClusterRestoreStatus> {
-    let (names, mut record) = (parts.build().names(), ClusterRestoreStatus::default());
+fn recovered(handle: ClusterHandle<'_>, sets: &[Arc<StatefulSet>]) -> Option<ClusterRestoreStatus> {
+    let (names, mut record) = (handle.build().names(), ClusterRestoreStatus::default());
     for (index, revision) in sets.iter().filter_map(|set| revision_of(set)) {
-        let keys = file(parts, index, &names.broker_pod(index, 0));
+        let keys = file(handle, index, &names.broker_pod(index, 0));
         let mode = keys.as_ref().map(|keys| keys.get(RESTORE_MODE));
         let promotion = match mode.flatten().map(String::as_str) {
             Some("Promote") => Some(Promotion::Planned),

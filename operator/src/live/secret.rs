@@ -3,7 +3,7 @@
 //! **Invariant:** Secrets are read by name and never listed or watched. A write fails if the Secret has changed
 //! since it was read, so two operators cannot both generate a key. Somebody else's Secret is never written.
 
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use crate::apply::ApplyError;
 use crate::build::Kind;
 use crate::model::units;
@@ -28,7 +28,7 @@ pub(crate) enum SecretError {
 
 /// A Secret as it was last read or written. It need not exist.
 pub(crate) struct StoredSecret<'a> {
-    parts: Parts<'a>,
+    handle: ClusterHandle<'a>,
     namespace: String,
     name: String,
     live: Option<Secret>,
@@ -45,18 +45,18 @@ pub(crate) struct SecretUpdate<'a> {
 }
 
 impl<'a> StoredSecret<'a> {
-    pub(crate) async fn read(parts: Parts<'a>, name: String) -> Result<Self, SecretError> {
-        Self::read_in(parts, parts.namespace(), name).await
+    pub(crate) async fn read(handle: ClusterHandle<'a>, name: String) -> Result<Self, SecretError> {
+        Self::read_in(handle, handle.namespace(), name).await
     }
 
     pub(crate) async fn read_in(
-        parts: Parts<'a>,
+        handle: ClusterHandle<'a>,
         namespace: &str,
         name: String,
     ) -> Result<Self, SecretError> {
-        let live = Box::pin(parts.context.read(Kind::Secret, namespace, &name)).await?;
+        let live = Box::pin(handle.context.read(Kind::Secret, namespace, &name)).await?;
         Ok(Self {
-            parts,
+            handle,
             namespace: namespace.to_owned(),
             name,
             live,
@@ -73,7 +73,7 @@ impl<'a> StoredSecret<'a> {
 
     /// Whether it exists without the labels that the operator gives this cluster's Secrets.
     pub(crate) fn is_foreign(&self) -> bool {
-        let ours = self.parts.build().cluster_labels();
+        let ours = self.handle.build().cluster_labels();
         let lacks_label = |live: &Secret| {
             ours.iter()
                 .any(|(key, value)| live.labels().get(key) != Some(value))
@@ -139,7 +139,7 @@ impl<'a> StoredSecret<'a> {
         secret.metadata.owner_references = owner.map(|owner| vec![owner]);
         secret
             .labels_mut()
-            .extend(self.parts.build().cluster_labels());
+            .extend(self.handle.build().cluster_labels());
         let data = files
             .into_iter()
             .map(|(key, text)| (key, ByteString(text.into_bytes())));
@@ -149,7 +149,7 @@ impl<'a> StoredSecret<'a> {
 
     /// Returns whether it replaced an existing Secret.
     pub(crate) async fn put(&mut self, secret: &Secret) -> Result<bool, SecretError> {
-        let context = self.parts.context;
+        let context = self.handle.context;
         let written = Box::pin(context.writer.put_secret(&self.namespace, secret)).await?;
         context.metrics.wrote("Secret");
         Ok(self.live.replace(written).is_some())

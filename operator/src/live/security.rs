@@ -6,7 +6,7 @@
 
 use super::accounts::{admins_update, users_key_update};
 use super::admin::load_identity;
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use super::secret::{SecretError, SecretUpdate, StoredSecret, now, time};
 use super::servers::Servers;
 use crate::build::Object;
@@ -38,39 +38,39 @@ pub(crate) struct Secrets<'a> {
 }
 
 impl<'a> Secrets<'a> {
-    pub(crate) async fn compare(parts: Parts<'a>, seen: &SecuritySeen) -> Self {
+    pub(crate) async fn compare(handle: ClusterHandle<'a>, seen: &SecuritySeen) -> Self {
         let mut secrets = Self::default();
-        secrets.error = Box::pin(secrets.compare_all(parts, seen)).await.err();
+        secrets.error = Box::pin(secrets.compare_all(handle, seen)).await.err();
         secrets
     }
 
     async fn compare_all(
         &mut self,
-        parts: Parts<'a>,
+        handle: ClusterHandle<'a>,
         seen: &SecuritySeen,
     ) -> Result<(), SecretError> {
-        if !parts.context.stores.supports_security() {
+        if !handle.context.stores.supports_security() {
             return Err(SecretError::NotInstalled);
         }
-        Box::pin(self.compare_certificates(parts, now())).await?;
+        Box::pin(self.compare_certificates(handle, now())).await?;
         let access_control = seen.status.stage.access_control;
         if access_control.max(seen.target.access_control) != AccessControl::Disabled {
             let is_in_use = seen.status.verified && access_control != AccessControl::Disabled;
             self.updates
-                .extend(users_key_update(parts, is_in_use).await?);
-            self.updates.extend(admins_update(parts).await?);
+                .extend(users_key_update(handle, is_in_use).await?);
+            self.updates.extend(admins_update(handle).await?);
         }
         Ok(())
     }
 
     async fn compare_certificates(
         &mut self,
-        parts: Parts<'a>,
+        handle: ClusterHandle<'a>,
         now: i64,
     ) -> Result<(), SecretError> {
-        let build = parts.build();
-        let (mounted, installed) = load_identity(parts, now).await?;
-        let issued = Box::pin(self.issued(parts, now)).await?;
+        let build = handle.build();
+        let (mounted, installed) = load_identity(handle, now).await?;
+        let issued = Box::pin(self.issued(handle, now)).await?;
         // Without a usable certificate no handshake succeeds anyway, so there is nothing to keep working.
         let mut material = installed.clone().unwrap_or_else(|| issued.clone());
         let mut published_at = mounted
@@ -94,7 +94,7 @@ impl<'a> Secrets<'a> {
                 let tls = next
                     .peer(&build.names().peer_name())
                     .map_err(|error| mounted.unusable(error))?;
-                match Servers::of(parts).handshake(&tls).await {
+                match Servers::of(handle).handshake(&tls).await {
                     Ok(_) => {
                         material = next;
                         published_at = None;
@@ -104,8 +104,8 @@ impl<'a> Secrets<'a> {
             }
         }
 
-        let owner = parts.cluster.controller_owner_ref(&());
-        let public = StoredSecret::read(parts, build.names().ca_cert_secret()).await?;
+        let owner = handle.cluster.controller_owner_ref(&());
+        let public = StoredSecret::read(handle, build.names().ca_cert_secret()).await?;
         let bundle = Files::from([(CA_CERT.to_owned(), material.bundle())]);
         self.updates
             .extend(public.into_update(bundle, owner.clone())?);
@@ -115,7 +115,7 @@ impl<'a> Secrets<'a> {
             let overlap_end = published_at.map(|since| material.overlap_end(since, overlap));
             self.updates.push(SecretUpdate {
                 refreshes_pods: true,
-                event: Some(announcement(parts, &material, overlap_end)),
+                event: Some(announcement(handle, &material, overlap_end)),
                 ..update
             });
         }
@@ -125,17 +125,21 @@ impl<'a> Secrets<'a> {
     }
 
     /// The material that the servers should end up with.
-    async fn issued(&mut self, parts: Parts<'a>, now: i64) -> Result<Material, SecretError> {
-        let build = parts.build();
+    async fn issued(
+        &mut self,
+        handle: ClusterHandle<'a>,
+        now: i64,
+    ) -> Result<Material, SecretError> {
+        let build = handle.build();
         let spec = build.security().certificates;
         let peer_name = build.names().peer_name();
-        let owner = parts.cluster.controller_owner_ref(&());
+        let owner = handle.cluster.controller_owner_ref(&());
         if let Some(issuer) = &spec.issuer_ref {
             let request = build.certificate(issuer, &owner.unwrap_or_default());
-            let secret = StoredSecret::read(parts, request.name.clone()).await?;
-            let writer = &parts.context.writer;
+            let secret = StoredSecret::read(handle, request.name.clone()).await?;
+            let writer = &handle.context.writer;
             // If it cannot be read, the attempt to apply it reports why.
-            let is_applied = writer.is_applied(parts.namespace(), &request).await;
+            let is_applied = writer.is_applied(handle.namespace(), &request).await;
             if !is_applied.unwrap_or(false) {
                 self.certificate = Some(request);
             }
@@ -147,9 +151,9 @@ impl<'a> Secrets<'a> {
             return Material::read(&secret.files(), &peer_name, now)
                 .map_err(|why| secret.unusable(why));
         }
-        let secret = StoredSecret::read(parts, build.names().ca_secret()).await?;
+        let secret = StoredSecret::read(handle, build.names().ca_secret()).await?;
         let mut files = secret.files();
-        if let Some(token) = parts.cluster.annotations().get(ANNOTATION_ROTATE_CA)
+        if let Some(token) = handle.cluster.annotations().get(ANNOTATION_ROTATE_CA)
             && files.get(ROTATION) != Some(token)
         {
             files = Files::from([(ROTATION.to_owned(), token.clone())]);
@@ -162,11 +166,15 @@ impl<'a> Secrets<'a> {
     }
 }
 
-fn announcement(parts: Parts<'_>, material: &Material, overlap_end: Option<i64>) -> String {
+fn announcement(
+    handle: ClusterHandle<'_>,
+    material: &Material,
+    overlap_end: Option<i64>,
+) -> String {
     match overlap_end {
         Some(end) => format!(
             "Secret {} has a new CA: clients must trust it by {}",
-            parts.build().names().ca_cert_secret(),
+            handle.build().names().ca_cert_secret(),
             time(end).0
         ),
         None => format!(

@@ -3,7 +3,7 @@
 //! **Invariant:** a certificate counts as loaded only after a handshake with that pod has shown it.
 
 use super::addresses::named;
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use super::secret::StoredSecret;
 use super::workloads::{is_of, is_over};
 use crate::build::labels::Component;
@@ -34,7 +34,7 @@ const HANDSHAKES_AT_ONCE: usize = 16;
 
 /// The pods and pod templates of the four server roles.
 pub(crate) struct Servers<'a> {
-    parts: Parts<'a>,
+    handle: ClusterHandle<'a>,
     pods: Vec<Arc<Pod>>,
     templates: Vec<SecurityStage>,
     /// How many pods the workloads ask for.
@@ -42,8 +42,8 @@ pub(crate) struct Servers<'a> {
 }
 
 impl<'a> Servers<'a> {
-    pub(crate) fn of(parts: Parts<'a>) -> Self {
-        let (stores, names) = (&parts.context.stores, parts.build().names());
+    pub(crate) fn of(handle: ClusterHandle<'a>) -> Self {
+        let (stores, names) = (&handle.context.stores, handle.build().names());
         let mut pods = stores.pods.of_cluster(names.namespace(), names.cluster());
         pods.retain(|pod| !is_over(pod) && ROLES.iter().any(|role| is_of(pod, *role)));
         let sets = stores
@@ -61,7 +61,7 @@ impl<'a> Servers<'a> {
             replicas += count.unwrap_or(1);
         }
         Self {
-            parts,
+            handle,
             pods,
             templates,
             replicas,
@@ -70,8 +70,8 @@ impl<'a> Servers<'a> {
 
     /// Whether nothing of the cluster exists yet, so that it can start at any stage.
     pub(crate) fn is_new(&self) -> bool {
-        let names = self.parts.build().names();
-        let groups = &self.parts.context.stores.groups;
+        let names = self.handle.build().names();
+        let groups = &self.handle.context.stores.groups;
         self.stages().next().is_none()
             && groups
                 .of_cluster(names.namespace(), names.cluster())
@@ -153,7 +153,7 @@ impl<'a> Servers<'a> {
     pub(crate) async fn refresh(&self, changed: &StoredSecret<'_>) {
         let patch =
             json!({"metadata": {"annotations": {ANNOTATION_CERTIFICATES: changed.version()}}});
-        let (context, namespace) = (self.parts.context, self.parts.namespace());
+        let (context, namespace) = (self.handle.context, self.handle.namespace());
         for pod in &self.pods {
             match context
                 .writer

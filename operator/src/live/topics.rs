@@ -1,7 +1,7 @@
 //! The Topics that name the broker groups that they are on.
 
 use super::declared::objects;
-use super::objects::Parts;
+use super::objects::ClusterHandle;
 use super::teams::granted_objects;
 use crate::runtime::context::Context;
 use crate::teams::Declared as _;
@@ -38,13 +38,13 @@ fn of_placed(
     cluster: &RocketMQCluster,
     name: impl Fn(&Topic) -> Option<String>,
 ) -> BTreeSet<String> {
-    let parts = Parts { context, cluster };
+    let handle = ClusterHandle { context, cluster };
     let is_placed = |topic: &Topic| !topic.spec.groups.is_empty();
-    let own = objects(parts, None, |topic: &Topic| {
+    let own = objects(handle, None, |topic: &Topic| {
         !topic.needs_grant() && is_placed(topic)
     });
     own.iter()
-        .chain(&granted_objects(parts, is_placed))
+        .chain(&granted_objects(handle, is_placed))
         .filter_map(name)
         .collect()
 }

@@ -351,6 +351,12 @@ impl Desired {
         self.deleting && !self.deletion_blocked
     }
 
+    /// Whether the NameServers' lists of expected groups are kept current.
+    #[must_use]
+    pub const fn updates_rosters(&self) -> bool {
+        !self.paused && !self.faulty && !self.hibernated
+    }
+
     /// The grants to put in force; none while those in the status stay as they are.
     #[must_use]
     pub fn grants(&self) -> Option<&[TeamGrant]> {

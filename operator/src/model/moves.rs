@@ -3,7 +3,7 @@
 //! **Invariant:** only an edit makes a volume outdated. One that was expanded by hand, or kept from an earlier
 //! cluster, is compared by the claim template that it served, and so stays where it is.
 
-use super::{GroupSeen, GroupWanted, PodSeen, SetSeen, VolumePhase, VolumeSeen};
+use super::{GroupSeen, GroupWanted, PodSeen, SetSeen, StuckReason, VolumePhase, VolumeSeen};
 use serde::{Deserialize, Serialize};
 
 /// A learner is never in sync. One that is this close to its master has completed its copy.
@@ -139,15 +139,16 @@ impl GroupSeen {
         ordinal < wanted.members && wanted.learns(ordinal) && lag < LEARNER_LAG_BYTES
     }
 
-    /// Why Kubernetes does not create or run the pod of member `ordinal`.
+    /// Why Kubernetes does not create or run the pod of member `ordinal`. Every new pod waits a moment for the old
+    /// PVC to go, so that does not count.
     pub(crate) fn why_not_running(&self, ordinal: i32) -> Option<&str> {
-        let message = match self.pod(ordinal).and_then(|pod| pod.stuck.as_ref()) {
-            Some(stuck) => &stuck.message,
-            None => self.set.as_ref()?.refused.as_ref()?,
-        };
-        // Every new pod waits a moment for the old PVC to go. Only the message shows that: Kubernetes has no reason
-        // code for it, and still reports it for a while after the PVC is gone.
-        (!message.ends_with("is being deleted")).then_some(message.as_str())
+        if let Some(stuck) = self.pod(ordinal).and_then(|pod| pod.stuck.as_ref()) {
+            let awaits_deletion =
+                stuck.reason == StuckReason::Unschedulable && self.disk_goes(ordinal);
+            return (!awaits_deletion).then_some(stuck.message.as_str());
+        }
+        let set = self.set.as_ref().filter(|set| !set.awaits_claim_deletion)?;
+        set.refused.as_deref()
     }
 
     /// The length of the longest log that a member reports.

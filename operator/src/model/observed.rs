@@ -230,6 +230,8 @@ pub struct SetSeen {
     pub deleting: bool,
     /// Why Kubernetes does not make a pod that it lacks, in its words.
     pub refused: Option<String>,
+    /// Whether that is only because the pod's former PVC was still being deleted.
+    pub awaits_claim_deletion: bool,
 }
 
 impl SetSeen {

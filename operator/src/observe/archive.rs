@@ -7,7 +7,7 @@ use super::ask::check;
 use crate::build::archive::restore_record;
 use crate::build::{HTTP_PORT_NAME, Kind};
 use crate::live::addresses::{broker_address, named};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::secret::StoredSecret;
 use crate::model::pod::UNREADY_AFTER_MILLIS;
 use crate::model::units::timestamp;
@@ -36,26 +36,26 @@ struct Source {
     source_groups: Vec<String>,
 }
 
-pub(crate) async fn look(parts: Parts<'_>, observed: &Observed) -> ArchiveSeen {
-    let (spec, mut seen) = (&parts.cluster.spec, ArchiveSeen::default());
+pub(crate) async fn look(handle: ClusterHandle<'_>, observed: &Observed) -> ArchiveSeen {
+    let (spec, mut seen) = (&handle.cluster.spec, ArchiveSeen::default());
     if let Some(archive) = &spec.archive {
-        let admin = parts.admin();
-        let groups = (0..spec.brokers.groups).map(|index| uploads(parts, &admin, observed, index));
+        let admin = handle.admin();
+        let groups = (0..spec.brokers.groups).map(|index| uploads(handle, &admin, observed, index));
         seen.uploads.groups = join_all(groups).await;
-        seen.upload_files = lacking_file(parts, archive.bucket()).await;
+        seen.upload_files = lacking_file(handle, archive.bucket()).await;
     }
-    if restore_record(parts.cluster).is_some_and(|record| !record.is_completed()) {
-        (seen.restore, seen.missing_groups) = restores(parts).await;
+    if restore_record(handle.cluster).is_some_and(|record| !record.is_completed()) {
+        (seen.restore, seen.missing_groups) = restores(handle).await;
         if let Some(source) = &spec.restore_from {
-            seen.restore_files = lacking_file(parts, source.bucket()).await;
+            seen.restore_files = lacking_file(handle, source.bucket()).await;
         }
     }
     seen
 }
 
 /// Whether the pods of a group are unready because of a restore: during it, or while they start after it.
-pub(super) fn excuses(parts: Parts<'_>, index: i32, now: Timestamp) -> bool {
-    parts.build().restored_group(index).is_some_and(|group| {
+pub(super) fn excuses(handle: ClusterHandle<'_>, index: i32, now: Timestamp) -> bool {
+    handle.build().restored_group(index).is_some_and(|group| {
         let end = group.completed_at.as_ref();
         end.is_none_or(|end| now.since(timestamp(end)) < UNREADY_AFTER_MILLIS)
     })
@@ -63,36 +63,36 @@ pub(super) fn excuses(parts: Parts<'_>, index: i32, now: Timestamp) -> bool {
 
 /// Where the master of a group listens; the error is why it cannot be asked.
 pub(crate) fn master_address(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     observed: &Observed,
     index: i32,
 ) -> Result<String, String> {
     let master = observed.groups.get(&index).and_then(GroupSeen::master);
     let ordinal = master.ok_or("it has no master that responds")?;
-    broker_address(&*parts.pod(&parts.build().names().broker_pod(index, ordinal))?)
+    broker_address(&*handle.pod(&handle.build().names().broker_pod(index, ordinal))?)
 }
 
 async fn uploads(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     admin: &AdminClient,
     observed: &Observed,
     index: i32,
 ) -> GroupArchive {
-    let report = match master_address(parts, observed, index) {
+    let report = match master_address(handle, observed, index) {
         Ok(address) => Report::of(check(admin, &address, || admin.archive_status(&address)).await),
         Err(why) => Report::Silent(why.into()),
     };
-    let name = parts.build().names().broker_name(index);
+    let name = handle.build().names().broker_name(index);
     GroupArchive { name, report }
 }
 
 /// What each group of the manifest reports, and the groups of the source that the manifest lacks.
-pub(crate) async fn restores(parts: Parts<'_>) -> (RestoreView, BTreeSet<String>) {
-    let indexes = 0..parts.cluster.spec.brokers.groups;
-    let answers = join_all(indexes.clone().map(|index| restore(parts, index))).await;
+pub(crate) async fn restores(handle: ClusterHandle<'_>) -> (RestoreView, BTreeSet<String>) {
+    let indexes = 0..handle.cluster.spec.brokers.groups;
+    let answers = join_all(indexes.clone().map(|index| restore(handle, index))).await;
     let (mut view, mut missing) = (RestoreView::default(), BTreeSet::new());
     for (index, answer) in indexes.zip(answers) {
-        let entry = parts.build().restored_group(index);
+        let entry = handle.build().restored_group(index);
         let report = match answer {
             Ok((status, source)) => {
                 missing.extend(source.source_groups);
@@ -101,16 +101,16 @@ pub(crate) async fn restores(parts: Parts<'_>) -> (RestoreView, BTreeSet<String>
             Err(_) if entry.is_some_and(|it| it.completed_at.is_some()) => Report::Absent,
             Err(why) => Report::Silent(why.into()),
         };
-        let name = parts.build().names().broker_name(index);
+        let name = handle.build().names().broker_name(index);
         view.groups.push(GroupRestore { name, report });
     }
     missing.retain(|name| view.groups.iter().all(|group| group.name != *name));
     (view, missing)
 }
 
-async fn restore(parts: Parts<'_>, index: i32) -> Result<(RestoreStatus, Source), String> {
-    let build = parts.build();
-    let pod = parts.pod(&build.names().broker_pod(index, 0))?;
+async fn restore(handle: ClusterHandle<'_>, index: i32) -> Result<(RestoreStatus, Source), String> {
+    let build = handle.build();
+    let pod = handle.pod(&build.names().broker_pod(index, 0))?;
     let address = named(&pod, HTTP_PORT_NAME)?;
     let options = GetOptions {
         timeout: DEADLINE,
@@ -133,7 +133,7 @@ async fn restore(parts: Parts<'_>, index: i32) -> Result<(RestoreStatus, Source)
 }
 
 /// What a store's Secret or CA bundle lacks. One that the operator cannot read now may well be mounted.
-async fn lacking_file(parts: Parts<'_>, bucket: BucketRef<'_>) -> Option<String> {
+async fn lacking_file(handle: ClusterHandle<'_>, bucket: BucketRef<'_>) -> Option<String> {
     let needed: &[&str] = match bucket.url.split_once("://")?.0 {
         "s3" => &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
         "gs" => &["GOOGLE_SERVICE_ACCOUNT_KEY"],
@@ -141,7 +141,7 @@ async fn lacking_file(parts: Parts<'_>, bucket: BucketRef<'_>) -> Option<String>
     };
     let section = bucket.section;
     if let Some(name) = bucket.credentials_secret
-        && let Some(lack) = lack(parts, Kind::Secret, name, needed).await
+        && let Some(lack) = lack(handle, Kind::Secret, name, needed).await
     {
         return Some(format!("spec.{section}.credentialsSecret: {lack}"));
     }
@@ -150,30 +150,30 @@ async fn lacking_file(parts: Parts<'_>, bucket: BucketRef<'_>) -> Option<String>
         Some(name) => (Kind::Secret, name),
         None => (Kind::ConfigMap, ca.config_map.as_ref()?),
     };
-    let lack = lack(parts, kind, name, &[ca.key.as_str()]).await?;
+    let lack = lack(handle, kind, name, &[ca.key.as_str()]).await?;
     Some(format!("spec.{section}.caBundle: {lack}"))
 }
 
 pub(super) async fn lack(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     kind: Kind,
     name: &str,
     needed: &[&str],
 ) -> Option<String> {
     let files: Option<BTreeMap<String, String>> = if kind == Kind::Secret {
-        let secret = StoredSecret::read(parts, name.to_owned()).await.ok()?;
+        let secret = StoredSecret::read(handle, name.to_owned()).await.ok()?;
         secret.exists().then(|| secret.files())
     } else {
-        let map = parts
+        let map = handle
             .context
-            .read::<ConfigMap>(kind, parts.namespace(), name);
+            .read::<ConfigMap>(kind, handle.namespace(), name);
         let map = Box::pin(map).await.ok()?;
         map.map(|map| map.data.unwrap_or_default())
     };
     let Some(files) = files else {
         return Some(format!(
             "{kind} {name} does not exist: create it in namespace {} with {}",
-            parts.namespace(),
+            handle.namespace(),
             needed.join(" and ")
         ));
     };

@@ -5,7 +5,7 @@
 
 use super::ask::{BrokerToAsk, number, twice};
 use super::readers;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::{Answer, Backlog, GroupSeen, Observed};
 use rmq_admin::{AdminClient, AskError, Extract, Part, order_wait};
 use rmq_operator_api::{Expendable, ScaleInPolicy};
@@ -16,18 +16,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Adds their backlog to the groups that are drained. Consumers are the master's: a group without one gets none.
 pub(crate) async fn add(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     admin: &AdminClient,
     brokers: &[BrokerToAsk],
     groups: &mut BTreeMap<i32, GroupSeen>,
 ) {
-    let spec = &parts.cluster.spec;
+    let spec = &handle.cluster.spec;
     let drained: Vec<(i32, String)> = groups
         .iter()
         .filter(|(index, group)| group.cordoned || **index >= spec.brokers.groups)
         .filter_map(|(at, group)| Some((*at, readers::address(brokers, *at, group.master())?)))
         .collect();
-    let known = readers::refresh(parts, admin, brokers, groups, !drained.is_empty());
+    let known = readers::refresh(handle, admin, brokers, groups, !drained.is_empty());
     let Some(known) = Box::pin(known).await.filter(|_| !drained.is_empty()) else {
         return;
     };
@@ -113,10 +113,10 @@ fn outliving_the_log(mut holdings: Holdings) -> Holdings {
 
 /// Keeps the figures that a status has until new ones are due. That something is left, or nothing, is never
 /// held back: the plan decides by it.
-pub(crate) fn steady(parts: Parts<'_>, observed: &mut Observed) {
+pub(crate) fn steady(handle: ClusterHandle<'_>, observed: &mut Observed) {
     for (index, group) in &mut observed.groups {
         let (Some(Answer::Known(backlog)), Some(object)) =
-            (&mut group.backlog, parts.group(*index))
+            (&mut group.backlog, handle.group(*index))
         else {
             continue;
         };
@@ -130,7 +130,7 @@ pub(crate) fn steady(parts: Parts<'_>, observed: &mut Observed) {
             &backlog.waiting_for,
         ) != (told, &drain.slowest_group, &drain.waiting_for);
         let still_waits = drain.waiting_for.is_some() && backlog.waiting_for.is_some();
-        if moved && still_waits && !parts.context.figures.are_due(&object) {
+        if moved && still_waits && !handle.context.figures.are_due(&object) {
             backlog.remaining = told;
             backlog.slowest_group.clone_from(&drain.slowest_group);
             backlog.waiting_for.clone_from(&drain.waiting_for);

@@ -8,7 +8,7 @@ use crate::build::Kind;
 use crate::build::migrate::{entry, record};
 use crate::live::addresses::broker_address;
 use crate::live::migration::migrates;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::units::timestamp;
 use crate::model::{GroupMigrationSeen, GroupSeen, MigrationSeen, Observed};
 use crate::spec::migrate_keys::CREDENTIAL_FILES;
@@ -23,52 +23,56 @@ const CONSUMERS_EVERY_MILLIS: i64 = 120_000;
 const CONSUMERS_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Adds its report to each group that migrates.
-pub(super) async fn add(parts: Parts<'_>, observed: &mut Observed) {
+pub(super) async fn add(handle: ClusterHandle<'_>, observed: &mut Observed) {
     let mut calls = Vec::new();
     for (index, group) in &mut observed.groups {
-        if migrates(parts, *index) {
-            calls.push(ask(parts, *index, group));
+        if migrates(handle, *index) {
+            calls.push(ask(handle, *index, group));
         }
     }
     join_all(calls).await;
 }
 
-async fn ask(parts: Parts<'_>, index: i32, group: &mut GroupSeen) {
-    let names = parts.build().names();
+async fn ask(handle: ClusterHandle<'_>, index: i32, group: &mut GroupSeen) {
+    let names = handle.build().names();
     // Members that were silent a moment ago would cost another deadline.
     let members: Vec<String> = (group.known_brokers())
-        .filter_map(|(ordinal, _)| parts.pod(&names.broker_pod(index, ordinal)).ok())
+        .filter_map(|(ordinal, _)| handle.pod(&names.broker_pod(index, ordinal)).ok())
         .filter_map(|pod| broker_address(&pod).ok())
         .collect();
-    let admin = parts.admin();
+    let admin = handle.admin();
     let found = admin
         .group_migration(&group.broker_name, &members, None)
         .await;
     group.migration = Some(GroupMigrationSeen {
         report: found.report,
-        was_promoted: entry(parts.cluster, index).is_some_and(|it| it.promoted_at.is_some()),
+        was_promoted: entry(handle.cluster, index).is_some_and(|it| it.promoted_at.is_some()),
     });
 }
 
-pub(crate) async fn look(parts: Parts<'_>, observed: &Observed) -> MigrationSeen {
+pub(crate) async fn look(handle: ClusterHandle<'_>, observed: &Observed) -> MigrationSeen {
     let mut seen = MigrationSeen::default();
-    let Some(source) = &parts.cluster.spec.migrate_from else {
+    let Some(source) = &handle.cluster.spec.migrate_from else {
         return seen;
     };
     if let Some(name) = &source.credentials_secret {
-        let lack = lack(parts, Kind::Secret, name, &CREDENTIAL_FILES).await;
+        let lack = lack(handle, Kind::Secret, name, &CREDENTIAL_FILES).await;
         seen.secret_lack = lack.map(|why| format!("spec.migrateFrom.credentialsSecret: {why}"));
     }
-    let last = record(parts.cluster).and_then(|it| it.consumers.as_ref()?.checked_at.as_ref());
+    let last = record(handle.cluster).and_then(|it| it.consumers.as_ref()?.checked_at.as_ref());
     let now = SystemClock.now();
     if last.is_none_or(|at| now.since(timestamp(at)) >= CONSUMERS_EVERY_MILLIS) {
-        seen.consumers = consumers(parts, observed, &source.name_servers).await;
+        seen.consumers = consumers(handle, observed, &source.name_servers).await;
     }
     seen
 }
 
 /// None while no group has taken over.
-async fn consumers(parts: Parts<'_>, observed: &Observed, old: &[String]) -> Option<OldConsumers> {
+async fn consumers(
+    handle: ClusterHandle<'_>,
+    observed: &Observed,
+    old: &[String],
+) -> Option<OldConsumers> {
     let (mut masters, mut unknown) = (Vec::new(), Vec::new());
     for (index, group) in observed
         .groups
@@ -76,7 +80,7 @@ async fn consumers(parts: Parts<'_>, observed: &Observed, old: &[String]) -> Opt
         .filter(|(_, it)| it.migration.is_some())
     {
         let name = &group.broker_name;
-        match master_address(parts, observed, *index) {
+        match master_address(handle, observed, *index) {
             _ if group.follows() => unknown.push(format!("{name} has not cut over")),
             Ok(address) => masters.push(address),
             Err(why) => unknown.push(format!("{name}: {why}")),
@@ -86,7 +90,7 @@ async fn consumers(parts: Parts<'_>, observed: &Observed, old: &[String]) -> Opt
     if !groups.any(|it| it.migration.is_some() && !it.follows()) {
         return None;
     }
-    let admin = parts.admin();
+    let admin = handle.admin();
     let asked = timeout(
         CONSUMERS_DEADLINE,
         Box::pin(admin.old_consumers(&masters, old)),

@@ -25,7 +25,7 @@ use crate::apply::ApplyError;
 use crate::build::HTTP_PORT_NAME;
 use crate::build::labels::Component as BuildComponent;
 use crate::live::addresses::{broker_address, named};
-use crate::live::objects::{Made, Parts};
+use crate::live::objects::{ClusterHandle, Made};
 use crate::live::workloads::{claim_template, is_of, is_over, ordinal_of, socket_text};
 use crate::live::{kept_volumes, topics};
 use crate::model::units::timestamp;
@@ -72,84 +72,84 @@ struct Sight {
 
 /// All that the plan and the status need. The first round of the reconcile has observed `security`.
 pub(crate) async fn everything(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     desired: &Desired,
     security: SecuritySeen,
 ) -> Box<Observed> {
-    let mut observed = Box::new(Box::pin(cluster(parts)).await);
+    let mut observed = Box::new(Box::pin(cluster(handle)).await);
     observed.security = security;
-    observed.archive = Box::pin(archive::look(parts, &observed)).await;
-    observed.migration = Box::pin(migration::look(parts, &observed)).await;
-    observed.upkeep = Box::pin(upkeep::read(parts, &observed, desired)).await;
-    backlog::steady(parts, &mut observed);
+    observed.archive = Box::pin(archive::look(handle, &observed)).await;
+    observed.migration = Box::pin(migration::look(handle, &observed)).await;
+    observed.upkeep = Box::pin(upkeep::read(handle, &observed, desired)).await;
+    backlog::steady(handle, &mut observed);
     observed
 }
 
 /// Whether the cluster's namespace is being deleted. A dry run shows that without the right to read namespaces.
-pub(crate) async fn namespace_terminating(parts: Parts<'_>) -> Result<bool, ApplyError> {
-    let unused = format!("{}-deletion", parts.cluster.name_any());
-    let writer = &parts.context.writer;
-    writer.namespace_ends(parts.namespace(), &unused).await
+pub(crate) async fn namespace_terminating(handle: ClusterHandle<'_>) -> Result<bool, ApplyError> {
+    let unused = format!("{}-deletion", handle.cluster.name_any());
+    let writer = &handle.context.writer;
+    writer.namespace_ends(handle.namespace(), &unused).await
 }
 
 /// The objects and the servers, which is what the guard needs before a disruptive step.
-pub(crate) async fn cluster(parts: Parts<'_>) -> Observed {
-    let mut observed = Box::pin(seen(parts)).await;
-    refused::add(parts, &mut observed).await;
-    Box::pin(migration::add(parts, &mut observed)).await;
+pub(crate) async fn cluster(handle: ClusterHandle<'_>) -> Observed {
+    let mut observed = Box::pin(seen(handle)).await;
+    refused::add(handle, &mut observed).await;
+    Box::pin(migration::add(handle, &mut observed)).await;
     observed
 }
 
 impl Sight {
-    fn of(parts: Parts<'_>) -> Self {
-        let (namespace, name) = (parts.namespace(), parts.cluster.name_any());
-        let stores = &parts.context.stores;
+    fn of(handle: ClusterHandle<'_>) -> Self {
+        let (namespace, name) = (handle.namespace(), handle.cluster.name_any());
+        let stores = &handle.context.stores;
         Self {
             now: SystemClock.now(),
             pods: stores.pods.of_cluster(namespace, &name),
             sets: stores.stateful_sets.of_cluster(namespace, &name),
             claims: stores.claims.of_cluster(namespace, &name),
-            made: parts.made(),
+            made: handle.made(),
         }
     }
 }
 
 /// The StatefulSets, pods and volumes of a cluster. No server is asked.
-pub(crate) async fn volumes(parts: Parts<'_>) -> Observed {
-    workloads(parts, &Sight::of(parts)).await
+pub(crate) async fn volumes(handle: ClusterHandle<'_>) -> Observed {
+    workloads(handle, &Sight::of(handle)).await
 }
 
-async fn workloads(parts: Parts<'_>, sight: &Sight) -> Observed {
+async fn workloads(handle: ClusterHandle<'_>, sight: &Sight) -> Observed {
     let mut seen = Observed::default();
-    for index in indexes(parts, sight) {
-        seen.groups.insert(index, group(parts, sight, index).await);
+    for index in indexes(handle, sight) {
+        seen.groups.insert(index, group(handle, sight, index).await);
     }
-    seen.cluster = shared(parts, sight);
-    seen.name_servers.set = set(parts, sight, Component::NameServers).await;
-    seen.name_servers.pods = pods(parts, sight, (BuildComponent::NameServer, None)).await;
-    let service = parts.service(&parts.build().names().name_server());
+    seen.cluster = shared(handle, sight);
+    seen.name_servers.set = set(handle, sight, Component::NameServers).await;
+    seen.name_servers.pods = pods(handle, sight, (BuildComponent::NameServer, None)).await;
+    let service = handle.service(&handle.build().names().name_server());
     seen.name_servers.replaced =
         service.and_then(|it| it.annotations().get(ANNOTATION_REPLACED_POD).cloned());
-    seen.controllers.set = set(parts, sight, Component::Controllers).await;
-    seen.controllers.pods = pods(parts, sight, (BuildComponent::Controller, None)).await;
+    seen.controllers.set = set(handle, sight, Component::Controllers).await;
+    seen.controllers.pods = pods(handle, sight, (BuildComponent::Controller, None)).await;
     seen
 }
 
-async fn seen(parts: Parts<'_>) -> Observed {
-    let (context, cluster, sight) = (parts.context, parts.cluster, Sight::of(parts));
-    let found = Box::pin(workloads(parts, &sight)).await;
+async fn seen(handle: ClusterHandle<'_>) -> Observed {
+    let (context, cluster, sight) = (handle.context, handle.cluster, Sight::of(handle));
+    let found = Box::pin(workloads(handle, &sight)).await;
     let mut groups = found.groups;
-    let (controllers, names) = (controllers_to_ask(parts), names_of(&groups));
-    let addresses = parts.build().names().name_server_addresses();
-    let admin = parts.identified_admin().await;
+    let (controllers, names) = (controllers_to_ask(handle), names_of(&groups));
+    let addresses = handle.build().names().name_server_addresses();
+    let admin = handle.identified_admin().await;
     let name_servers = addresses
         .into_iter()
         .map(|name| NameServerToAsk {
-            address: parts.name_server_address(&name),
+            address: handle.name_server_address(&name),
             name,
         })
         .collect();
-    let asked = to_ask(parts, &sight, &groups);
+    let asked = to_ask(handle, &sight, &groups);
     let (views, said, ruled) = tokio::join!(
         ask::name_servers(&admin, cluster.cluster_name(), name_servers),
         ask::brokers(&admin, asked.clone()),
@@ -166,7 +166,7 @@ async fn seen(parts: Parts<'_>) -> Observed {
     }
     for (index, group) in &mut groups {
         if ha_keys::controllers(&cluster.spec) > 0 {
-            let status = parts.group(*index).and_then(|group| group.status);
+            let status = handle.group(*index).and_then(|group| group.status);
             let status = status.unwrap_or_default();
             replicas::add(group, &ruled, &status);
             let own = asked.iter().filter(|ask| ask.group == *index);
@@ -174,49 +174,49 @@ async fn seen(parts: Parts<'_>) -> Observed {
             group.identify_silent(addresses);
             group.steady_impairments(&status);
         }
-        ask_classes(parts, &sight, *index, group).await;
+        ask_classes(handle, &sight, *index, group).await;
     }
-    Box::pin(tables::add(parts, &admin, &asked, &mut groups)).await;
-    backlog::add(parts, &admin, &asked, &mut groups).await;
+    Box::pin(tables::add(handle, &admin, &asked, &mut groups)).await;
+    backlog::add(handle, &admin, &asked, &mut groups).await;
     Observed {
         fresh: true,
         cluster: found.cluster,
         name_servers: NameServersSeen {
-            objects: parts.state(Component::NameServers, false, &sight.made),
+            objects: handle.state(Component::NameServers, false, &sight.made),
             views,
             ..found.name_servers
         },
         controllers: ControllersSeen {
-            objects: parts.state(Component::Controllers, false, &sight.made),
+            objects: handle.state(Component::Controllers, false, &sight.made),
             views: ruled.views,
             members: ruled.members,
             term: ruled.term,
             config: ruled.config,
             ..found.controllers
         },
-        proxies: proxies(parts, &sight).await,
+        proxies: proxies(handle, &sight).await,
         security: SecuritySeen::default(),
         archive: ArchiveSeen::default(),
         migration: MigrationSeen::default(),
         upkeep: UpkeepSeen::default(),
-        outside: outside::look(parts, &sight.pods),
-        listeners: placement::endpoints(parts, &sight.pods),
+        outside: outside::look(handle, &sight.pods),
+        listeners: placement::endpoints(handle, &sight.pods),
         groups,
     }
 }
 
-fn shared(parts: Parts<'_>, sight: &Sight) -> ClusterSeen {
-    let (cluster, build) = (parts.cluster, parts.build());
+fn shared(handle: ClusterHandle<'_>, sight: &Sight) -> ClusterSeen {
+    let (cluster, build) = (handle.cluster, handle.build());
     ClusterSeen {
         uid: cluster.uid().unwrap_or_default(),
         has_finalizer: cluster.finalizers().iter().any(|f| f == FINALIZER_CLUSTER),
         namespace_terminating: false,
         volumes: own_volumes(sight),
-        undrained_volumes: kept_volumes::undrained(parts),
-        missing_kinds: parts.missing_kinds(),
-        pending_balancers: outside::pending(parts),
+        undrained_volumes: kept_volumes::undrained(handle),
+        missing_kinds: handle.missing_kinds(),
+        pending_balancers: outside::pending(handle),
         tells_balancers: build.is_balanced() && build.advertised_from() == AdvertisedFrom::Service,
-        objects: parts.state(Component::Shared, false, &sight.made),
+        objects: handle.state(Component::Shared, false, &sight.made),
     }
 }
 
@@ -229,9 +229,9 @@ fn own_volumes(sight: &Sight) -> Vec<VolumeSeen> {
         .collect()
 }
 
-fn controllers_to_ask(parts: Parts<'_>) -> Vec<(i32, Result<String, String>)> {
-    (0..ha_keys::controllers(&parts.cluster.spec))
-        .map(|ordinal| (ordinal, parts.controller_address(ordinal)))
+fn controllers_to_ask(handle: ClusterHandle<'_>) -> Vec<(i32, Result<String, String>)> {
+    (0..ha_keys::controllers(&handle.cluster.spec))
+        .map(|ordinal| (ordinal, handle.controller_address(ordinal)))
         .collect()
 }
 
@@ -242,28 +242,28 @@ fn names_of(groups: &BTreeMap<i32, GroupSeen>) -> Vec<BrokerName> {
         .collect()
 }
 
-async fn proxies(parts: Parts<'_>, sight: &Sight) -> ProxiesSeen {
-    let deployments = &parts.context.stores.deployments;
-    let found = deployments.named(parts.namespace(), &parts.build().names().proxy());
+async fn proxies(handle: ClusterHandle<'_>, sight: &Sight) -> ProxiesSeen {
+    let deployments = &handle.context.stores.deployments;
+    let found = deployments.named(handle.namespace(), &handle.build().names().proxy());
     let status = found
         .as_ref()
         .and_then(|deployment| deployment.status.as_ref());
     ProxiesSeen {
-        objects: parts.state(Component::Proxies, false, &sight.made),
+        objects: handle.state(Component::Proxies, false, &sight.made),
         exists: found.is_some(),
         ready: status
             .and_then(|status| status.ready_replicas)
             .unwrap_or_default(),
-        pods: pods(parts, sight, (BuildComponent::Proxy, None)).await,
+        pods: pods(handle, sight, (BuildComponent::Proxy, None)).await,
         refused: status.and_then(refused::of_deployment),
     }
 }
 
 /// Groups that shall be there, and groups of which anything is left.
-fn indexes(parts: Parts<'_>, sight: &Sight) -> BTreeSet<i32> {
-    let (namespace, name) = (parts.namespace(), parts.cluster.name_any());
-    let mut found: BTreeSet<i32> = (0..parts.cluster.spec.brokers.groups).collect();
-    let of_groups = parts.context.stores.groups.of_cluster(namespace, &name);
+fn indexes(handle: ClusterHandle<'_>, sight: &Sight) -> BTreeSet<i32> {
+    let (namespace, name) = (handle.namespace(), handle.cluster.name_any());
+    let mut found: BTreeSet<i32> = (0..handle.cluster.spec.brokers.groups).collect();
+    let of_groups = handle.context.stores.groups.of_cluster(namespace, &name);
     found.extend(
         of_groups
             .iter()
@@ -272,7 +272,7 @@ fn indexes(parts: Parts<'_>, sight: &Sight) -> BTreeSet<i32> {
     let label = |labels: &BTreeMap<String, String>| labels.get(LABEL_GROUP)?.parse::<i32>().ok();
     found.extend(sight.sets.iter().filter_map(|set| label(set.labels())));
     found.extend(sight.pods.iter().filter_map(|pod| label(pod.labels())));
-    let services = parts.context.stores.services.of_cluster(namespace, &name);
+    let services = handle.context.stores.services.of_cluster(namespace, &name);
     found.extend(
         services
             .iter()
@@ -281,15 +281,15 @@ fn indexes(parts: Parts<'_>, sight: &Sight) -> BTreeSet<i32> {
     found
 }
 
-async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
-    let names = parts.build().names();
-    let object = parts.group(index);
+async fn group(handle: ClusterHandle<'_>, sight: &Sight, index: i32) -> GroupSeen {
+    let names = handle.build().names();
+    let object = handle.group(index);
     let status = object.as_ref().and_then(|group| group.status.clone());
     let status = status.unwrap_or_default();
-    let drained = index >= parts.cluster.spec.brokers.groups;
+    let drained = index >= handle.cluster.spec.brokers.groups;
     let label = index.to_string();
     let is_of = |labels: &BTreeMap<String, String>| labels.get(LABEL_GROUP) == Some(&label);
-    let set = set(parts, sight, Component::Group(index)).await;
+    let set = set(handle, sight, Component::Group(index)).await;
     let (mut volumes, mut older_disks) = (BTreeMap::new(), false);
     for claim in sight.claims.iter().filter(|claim| is_of(claim.labels())) {
         let is_drained = claim
@@ -303,17 +303,17 @@ async fn group(parts: Parts<'_>, sight: &Sight, index: i32) -> GroupSeen {
     }
     GroupSeen {
         broker_name: names.broker_name(index),
-        objects: parts.state(Component::Group(index), drained, &sight.made),
+        objects: handle.state(Component::Group(index), drained, &sight.made),
         cordoned: object.as_ref().is_some_and(|group| {
             let word = group.annotations().get(ANNOTATION_CORDON);
             word.is_some_and(|word| word == "true")
         }),
-        last_home_of: topics::homeless(parts.context, parts.cluster, index),
+        last_home_of: topics::homeless(handle.context, handle.cluster, index),
         has_objects: object.is_some() || set.is_some(),
         set,
-        temporary: parts.temporary(index),
-        members_next: (!drained).then(|| parts.members(index)),
-        pods: pods(parts, sight, (BuildComponent::Broker, Some(index))).await,
+        temporary: handle.temporary(index),
+        members_next: (!drained).then(|| handle.members(index)),
+        pods: pods(handle, sight, (BuildComponent::Broker, Some(index))).await,
         volumes,
         brokers: BTreeMap::new(),
         silent_ids: BTreeMap::new(),
@@ -337,8 +337,8 @@ fn is_older(claim: &PersistentVolumeClaim, group: Option<&BrokerGroup>) -> bool 
     group.is_none_or(|group| claim.creation_timestamp() < group.creation_timestamp())
 }
 
-async fn set(parts: Parts<'_>, sight: &Sight, component: Component) -> Option<SetSeen> {
-    let name = parts.set_name(component);
+async fn set(handle: ClusterHandle<'_>, sight: &Sight, component: Component) -> Option<SetSeen> {
+    let name = handle.set_name(component);
     let set = sight.sets.iter().find(|set| set.name_any() == name)?;
     let (spec, status) = (set.spec.as_ref(), set.status.as_ref());
     // Until its controller has seen the newest template, the revision is that of an older one.
@@ -350,30 +350,35 @@ async fn set(parts: Parts<'_>, sight: &Sight, component: Component) -> Option<Se
         update_revision: status
             .filter(|_| current)
             .and_then(|status| status.update_revision.clone()),
-        class_problem: Box::pin(class_problem(parts, component, &storage)).await,
+        class_problem: Box::pin(class_problem(handle, component, &storage)).await,
         storage,
         deleting: set.metadata.deletion_timestamp.is_some(),
         refused: None,
+        awaits_claim_deletion: false,
     })
 }
 
 /// Asked only while the manifest names another class than the claim template `has`.
-async fn class_problem(parts: Parts<'_>, component: Component, has: &Storage) -> Option<String> {
-    let spec = &parts.cluster.spec;
+async fn class_problem(
+    handle: ClusterHandle<'_>,
+    component: Component,
+    has: &Storage,
+) -> Option<String> {
+    let spec = &handle.cluster.spec;
     let wanted = match component {
         Component::Group(_) => &spec.brokers.storage.class,
         Component::Controllers => &spec.controller.as_ref()?.storage.class,
         _ => &spec.name_server.storage.as_ref()?.class,
     };
     let class = wanted.as_ref().filter(|_| *wanted != has.class)?;
-    let api: Api<StorageClass> = Api::all(parts.context.client.clone());
+    let api: Api<StorageClass> = Api::all(handle.context.client.clone());
     let is_missing = matches!(timeout(DEADLINE, api.get_opt(class)).await, Ok(Ok(None)));
     is_missing
         .then(|| format!("StorageClass {class} does not exist: create it, or revert the edit"))
 }
 
 async fn pods(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     sight: &Sight,
     (component, group): (BuildComponent, Option<i32>),
 ) -> Vec<PodSeen> {
@@ -388,7 +393,7 @@ async fn pods(
             continue;
         }
         let mut first = PodSeen::of(pod, &[], sight.now);
-        let restores = group.is_some_and(|index| archive::excuses(parts, index, sight.now))
+        let restores = group.is_some_and(|index| archive::excuses(handle, index, sight.now))
             && named(pod, HTTP_PORT_NAME).is_ok();
         (first.stuck).take_if(|stuck| restores && stuck.reason == StuckReason::NotReady);
         let waits = !first.ready
@@ -397,29 +402,29 @@ async fn pods(
             && !first.deleting
             && sight.now.since(first.created_at) > ASK_EVENTS_AFTER_MILLIS;
         let mut found = if waits {
-            let warnings = warnings(parts, pod).await;
+            let warnings = warnings(handle, pod).await;
             PodSeen::of(pod, &warnings, sight.now)
         } else {
             first
         };
-        found.node_closed = is_on_closed_node(parts, &found);
-        let nodes = parts.context.stores.nodes.as_ref();
-        let volume_node = lost_node::node_of_volume(parts.context, &found, &sight.claims).await;
+        found.node_closed = is_on_closed_node(handle, &found);
+        let nodes = handle.context.stores.nodes.as_ref();
+        let volume_node = lost_node::node_of_volume(handle.context, &found, &sight.claims).await;
         if let Some(node) = lost_node::of(&found, nodes, volume_node.as_ref()) {
             found.lose_node(node);
         }
         found.stranded =
-            Box::pin(stranded::judge(parts, pod, (component, group))).await == Some(true);
-        found.zone = placement::zone(parts, pod);
-        found.listener_addresses = placement::listener_addresses(parts, pod);
+            Box::pin(stranded::judge(handle, pod, (component, group))).await == Some(true);
+        found.zone = placement::zone(handle, pod);
+        found.listener_addresses = placement::listener_addresses(handle, pod);
         seen.push(found);
     }
     seen.sort_by(|a, b| (a.ordinal, &a.name).cmp(&(b.ordinal, &b.name)));
     seen
 }
 
-fn is_on_closed_node(parts: Parts<'_>, pod: &PodSeen) -> bool {
-    let nodes = parts.context.stores.nodes.as_ref();
+fn is_on_closed_node(handle: ClusterHandle<'_>, pod: &PodSeen) -> bool {
+    let nodes = handle.context.stores.nodes.as_ref();
     let node = pod
         .node
         .as_ref()
@@ -428,9 +433,9 @@ fn is_on_closed_node(parts: Parts<'_>, pod: &PodSeen) -> bool {
 }
 
 /// Reasons and messages of a pod's Warning events; none if they cannot be had.
-async fn warnings(parts: Parts<'_>, pod: &Pod) -> Vec<(String, String)> {
+async fn warnings(handle: ClusterHandle<'_>, pod: &Pod) -> Vec<(String, String)> {
     let uid = pod.uid().unwrap_or_default();
-    let events = events(parts, &format!("involvedObject.uid={uid},type=Warning")).await;
+    let events = events(handle, &format!("involvedObject.uid={uid},type=Warning")).await;
     events
         .into_iter()
         .filter_map(|event| Some((event.reason?, event.message.unwrap_or_default())))
@@ -438,8 +443,8 @@ async fn warnings(parts: Parts<'_>, pod: &Pod) -> Vec<(String, String)> {
 }
 
 /// The events that have these fields; none if they cannot be had.
-pub(crate) async fn events(parts: Parts<'_>, fields: &str) -> Vec<Event> {
-    let api: Api<Event> = Api::namespaced(parts.context.client.clone(), parts.namespace());
+pub(crate) async fn events(handle: ClusterHandle<'_>, fields: &str) -> Vec<Event> {
+    let api: Api<Event> = Api::namespaced(handle.context.client.clone(), handle.namespace());
     let params = ListParams::default().fields(fields).limit(EVENTS_MAX);
     match timeout(DEADLINE, api.list(&params)).await {
         Ok(Ok(events)) => events.items,
@@ -452,8 +457,8 @@ pub(crate) async fn events(parts: Parts<'_>, fields: &str) -> Vec<Event> {
 }
 
 /// Adds whether their classes can grow them to the disks that should grow; asked only then.
-async fn ask_classes(parts: Parts<'_>, sight: &Sight, index: i32, group: &mut GroupSeen) {
-    let brokers = &parts.cluster.spec.brokers;
+async fn ask_classes(handle: ClusterHandle<'_>, sight: &Sight, index: i32, group: &mut GroupSeen) {
+    let brokers = &handle.cluster.spec.brokers;
     let expand = brokers.storage.auto_expand.as_ref();
     for (ordinal, volume) in &mut group.volumes {
         let broker = group.brokers.get(ordinal).and_then(Answer::known);
@@ -464,14 +469,14 @@ async fn ask_classes(parts: Parts<'_>, sight: &Sight, index: i32, group: &mut Gr
         if (full || volume.requested < brokers.storage_size(index).bytes())
             && let Some(claim) = claims.find(|claim| claim.name_any() == volume.name)
         {
-            volume.expandable = expandable(parts, claim).await;
+            volume.expandable = expandable(handle, claim).await;
         }
     }
 }
 
-async fn expandable(parts: Parts<'_>, claim: &PersistentVolumeClaim) -> Option<bool> {
+async fn expandable(handle: ClusterHandle<'_>, claim: &PersistentVolumeClaim) -> Option<bool> {
     let class = claim.spec.as_ref()?.storage_class_name.as_ref()?;
-    let api: Api<StorageClass> = Api::all(parts.context.client.clone());
+    let api: Api<StorageClass> = Api::all(handle.context.client.clone());
     match timeout(DEADLINE, api.get(class)).await {
         Ok(Ok(class)) => Some(class.allow_volume_expansion.unwrap_or(false)),
         _ => None,
@@ -479,11 +484,15 @@ async fn expandable(parts: Parts<'_>, claim: &PersistentVolumeClaim) -> Option<b
 }
 
 /// Every broker pod, with how it can be asked.
-fn to_ask(parts: Parts<'_>, sight: &Sight, groups: &BTreeMap<i32, GroupSeen>) -> Vec<BrokerToAsk> {
-    let build = parts.build();
+fn to_ask(
+    handle: ClusterHandle<'_>,
+    sight: &Sight,
+    groups: &BTreeMap<i32, GroupSeen>,
+) -> Vec<BrokerToAsk> {
+    let build = handle.build();
     let mut asked = Vec::new();
     for (index, group) in groups {
-        let facts = parts.facts(*index).unwrap_or_default();
+        let facts = handle.facts(*index).unwrap_or_default();
         for pod in &group.pods {
             let found = sight.pods.iter().find(|found| found.name_any() == pod.name);
             let address = found.map_or_else(

@@ -3,7 +3,7 @@
 //! **Invariant:** an address is told once Kubernetes has given it, never before, and as long as pods stay
 //! where they are it is told in the same words.
 
-use crate::live::objects::{Parts, balancer};
+use crate::live::objects::{ClusterHandle, balancer};
 use crate::live::workloads::socket_text;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt as _;
@@ -16,12 +16,12 @@ use std::sync::Arc;
 const NODES_MAX: usize = 3;
 
 /// Looks at the Services as they are; `pods` are those of the cluster.
-pub(super) fn look(parts: Parts<'_>, pods: &[Arc<Pod>]) -> OutsideEndpoints {
+pub(super) fn look(handle: ClusterHandle<'_>, pods: &[Arc<Pod>]) -> OutsideEndpoints {
     let nodes = nodes(pods, None);
 
-    let names = parts.build().names();
-    let servers = parts.service(&names.name_server());
-    let proxies = parts.service(&names.proxy());
+    let names = handle.build().names();
+    let servers = handle.service(&names.name_server());
+    let proxies = handle.service(&names.proxy());
     let of = |service: Option<&Service>, port: &str| addresses(service?, port, &nodes);
     OutsideEndpoints {
         name_server: of(servers.as_deref(), "remoting"),
@@ -31,8 +31,8 @@ pub(super) fn look(parts: Parts<'_>, pods: &[Arc<Pod>]) -> OutsideEndpoints {
 }
 
 /// Services whose load balancers have no address, each after its group if it has one.
-pub(super) fn pending(parts: Parts<'_>) -> BTreeSet<(Option<i32>, String)> {
-    let mut listeners = parts.cluster.spec.listeners.iter();
+pub(super) fn pending(handle: ClusterHandle<'_>) -> BTreeSet<(Option<i32>, String)> {
+    let mut listeners = handle.cluster.spec.listeners.iter();
     if !listeners.any(|listener| listener.kind == ListenerType::LoadBalancer) {
         return BTreeSet::new();
     }
@@ -44,8 +44,8 @@ pub(super) fn pending(parts: Parts<'_>) -> BTreeSet<(Option<i32>, String)> {
             .and_then(|index| index.parse().ok());
         (balanced && balancer(service).is_none()).then(|| (group, service.name_any()))
     };
-    let services = &parts.context.stores.services;
-    let all = services.of_cluster(parts.namespace(), &parts.cluster.name_any());
+    let services = &handle.context.stores.services;
+    let all = services.of_cluster(handle.namespace(), &handle.cluster.name_any());
     all.iter().filter_map(waiting).collect()
 }
 

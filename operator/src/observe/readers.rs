@@ -7,7 +7,7 @@
 //! consumer that began to read later has then left its offsets on that group as well.
 
 use super::ask::{BrokerToAsk, check};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::GroupSeen;
 use crate::runtime::context::key;
 use crate::runtime::memory::{Names, Remembered};
@@ -65,7 +65,7 @@ impl Known {
 
 /// Asks the groups if something `drains` or their names have changed. Returns nothing if it did not ask.
 pub(super) async fn refresh(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     admin: &AdminClient,
     brokers: &[BrokerToAsk],
     groups: &BTreeMap<i32, GroupSeen>,
@@ -74,7 +74,7 @@ pub(super) async fn refresh(
     if !drains && groups.len() < 2 {
         return None;
     }
-    let (memory, cluster) = (&parts.context.readers, key(parts.cluster));
+    let (memory, cluster) = (&handle.context.readers, key(handle.cluster));
     let mut remembered = memory.0.lock().get(&cluster).cloned().unwrap_or_default();
     let names = Arc::new(names(groups));
     if !drains && names == remembered.names {

@@ -4,7 +4,7 @@
 //! newest word about a pod counts: one that was made meanwhile is refused no more.
 
 use super::events;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::{Observed, PodSeen, SetSeen};
 use futures::StreamExt as _;
 use k8s_openapi::api::apps::v1::DeploymentStatus;
@@ -39,15 +39,15 @@ impl Question {
 }
 
 /// Adds to each set what Kubernetes says of the pods that it does not make.
-pub(super) async fn add(parts: Parts<'_>, observed: &mut Observed) {
-    let asked = questions(parts, observed);
+pub(super) async fn add(handle: ClusterHandle<'_>, observed: &mut Observed) {
+    let asked = questions(handle, observed);
     if asked.is_empty() {
         return;
     }
     let said: BTreeMap<String, Option<String>> = futures::stream::iter(asked)
         .map(|question| async move {
             let about = format!("involvedObject.uid={}", question.uid);
-            let refusal = refusal(&events(parts, &about).await, &question.missing);
+            let refusal = refusal(&events(handle, &about).await, &question.missing);
             (question.uid, refusal)
         })
         .buffer_unordered(AT_ONCE)
@@ -60,11 +60,17 @@ pub(super) async fn add(parts: Parts<'_>, observed: &mut Observed) {
     ];
     for set in sets.chain(others).flatten() {
         set.refused = said.get(&set.uid).cloned().flatten();
+        set.awaits_claim_deletion = set.refused.as_deref().is_some_and(is_claim_deletion);
     }
 }
 
-fn questions(parts: Parts<'_>, observed: &Observed) -> Vec<Question> {
-    let names = parts.build().names();
+/// Only the message shows this: the event's reason is `FailedCreate` for every cause, and it outlasts the PVC.
+fn is_claim_deletion(refusal: &str) -> bool {
+    refusal.ends_with("is being deleted")
+}
+
+fn questions(handle: ClusterHandle<'_>, observed: &Observed) -> Vec<Question> {
+    let names = handle.build().names();
     let (servers, controllers) = (&observed.name_servers, &observed.controllers);
     let groups = observed.groups.iter().map(|(index, group)| {
         let name = names.group(*index);

@@ -2,14 +2,14 @@
 
 use crate::build::overlay::VOLUME_PREFIX;
 use crate::build::pod::DATA;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::{ObjectId, ScratchVolumes};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-pub(super) fn unmarked(parts: Parts<'_>) -> Vec<ScratchVolumes> {
-    let pods = &parts.context.stores.pods;
-    pods.of_cluster(parts.namespace(), &parts.cluster.name_any())
+pub(super) fn unmarked(handle: ClusterHandle<'_>) -> Vec<ScratchVolumes> {
+    let pods = &handle.context.stores.pods;
+    pods.of_cluster(handle.namespace(), &handle.cluster.name_any())
         .iter()
         .filter_map(|pod| {
             Some(ScratchVolumes {

@@ -1,7 +1,7 @@
 //! Reads how far a cluster has come with TLS and access control.
 
 use crate::live::accounts;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::secret::time;
 use crate::live::security::Secrets;
 use crate::live::servers::Servers;
@@ -11,12 +11,12 @@ use crate::security::stage;
 use rmq_operator_api::{AccessControl, LinkStage, SecurityStatus, internal_tls_conflicts};
 
 /// The stages of the status, the pods and the spec. It costs no request.
-pub(crate) fn stages(parts: Parts<'_>) -> SecuritySeen {
-    let spec = &parts.cluster.spec;
-    let servers = Servers::of(parts);
+pub(crate) fn stages(handle: ClusterHandle<'_>) -> SecuritySeen {
+    let spec = &handle.cluster.spec;
+    let servers = Servers::of(handle);
     let running: Vec<_> = servers.stages().collect();
     let is_new = servers.is_new();
-    let status = parts.cluster.status.as_ref();
+    let status = handle.cluster.status.as_ref();
     let stored = status.and_then(|status| status.security.clone());
     // A restore from a backup loses the status. The templates still say what runs.
     let status = stored.unwrap_or_else(|| {
@@ -28,12 +28,12 @@ pub(crate) fn stages(parts: Parts<'_>) -> SecuritySeen {
         }
     });
     let tls_by_default = if is_new {
-        parts.context.stores.supports_security() && internal_tls_conflicts(spec).is_empty()
+        handle.context.stores.supports_security() && internal_tls_conflicts(spec).is_empty()
     } else {
         status.stage.links != LinkStage::Disabled
     };
     let mut seen = SecuritySeen {
-        stored: parts.build().stage(),
+        stored: handle.build().stage(),
         target: stage::target(spec, tls_by_default),
         rolling: running.iter().any(|stage| *stage != status.stage),
         requested: spec.security.is_some(),
@@ -51,8 +51,8 @@ pub(crate) fn stages(parts: Parts<'_>) -> SecuritySeen {
 }
 
 /// Adds the state of the Secrets, and loads the operator's own certificate from them.
-pub(crate) async fn add_secrets(parts: Parts<'_>, seen: &mut SecuritySeen) {
-    let secrets = Secrets::compare(parts, seen).await;
+pub(crate) async fn add_secrets(handle: ClusterHandle<'_>, seen: &mut SecuritySeen) {
+    let secrets = Secrets::compare(handle, seen).await;
     seen.secrets_outdated = secrets.certificate.is_some() || !secrets.updates.is_empty();
     if let Some(material) = &secrets.installed {
         seen.status.certificate_expires_at = Some(time(material.expires_at()));
@@ -65,7 +65,7 @@ pub(crate) async fn add_secrets(parts: Parts<'_>, seen: &mut SecuritySeen) {
 }
 
 /// Adds whether the servers complete a TLS handshake, once they have their Secrets.
-pub(crate) async fn add_handshakes(parts: Parts<'_>, seen: &mut SecuritySeen) {
+pub(crate) async fn add_handshakes(handle: ClusterHandle<'_>, seen: &mut SecuritySeen) {
     if matches!(seen.obstacle, Some(Obstacle::Secret(_))) {
         return;
     }
@@ -74,10 +74,10 @@ pub(crate) async fn add_handshakes(parts: Parts<'_>, seen: &mut SecuritySeen) {
     if seen.status.verified {
         return;
     }
-    let servers = Servers::of(parts);
+    let servers = Servers::of(handle);
     if servers.image_lacks_tls().await {
         seen.obstacle = Some(Obstacle::UnsupportedImage);
-    } else if let Some(tls) = parts.context.admin.identity(&key(parts.cluster)) {
+    } else if let Some(tls) = handle.context.admin.identity(&key(handle.cluster)) {
         match servers.handshake(&tls).await {
             Ok(pods) => seen.status.verified = pods > 0,
             Err(why) => {
@@ -88,13 +88,13 @@ pub(crate) async fn add_handshakes(parts: Parts<'_>, seen: &mut SecuritySeen) {
 }
 
 /// Adds a User or AclPolicy whose clients the next stage would lock out.
-pub(crate) fn add_accounts(parts: Parts<'_>, seen: &mut SecuritySeen) {
+pub(crate) fn add_accounts(handle: ClusterHandle<'_>, seen: &mut SecuritySeen) {
     let enforces_next = seen.next_stage().is_some_and(|next| {
         next.access_control == AccessControl::Enforced
             && stage::is_stricter(next, seen.status.stage)
     });
     if enforces_next && seen.obstacle.is_none() {
-        seen.obstacle = accounts::first_unready(parts).map(|object| {
+        seen.obstacle = accounts::first_unready(handle).map(|object| {
             Obstacle::Waiting(format!("access control is enforced once {object} is Ready"))
         });
     }

@@ -5,7 +5,7 @@
 
 use super::lost_node::{only_node_of, volume_terms};
 use crate::build::labels::Component;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use k8s_openapi::api::core::v1::{Affinity, Node, NodeSelectorRequirement, NodeSelectorTerm, Pod};
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
@@ -13,11 +13,11 @@ use rmq_operator_api::keys::LABEL_ZONE;
 
 /// None if there is nothing to judge.
 pub(super) async fn judge(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     pod: &Pod,
     (component, group): (Component, Option<i32>),
 ) -> Option<bool> {
-    let (spec, stores) = (&parts.cluster.spec, &parts.context.stores);
+    let (spec, stores) = (&handle.cluster.spec, &handle.context.stores);
     let template = match component {
         Component::Broker => spec.brokers.pod_template.as_deref(),
         Component::Controller => spec.controller.as_ref()?.pod_template.as_deref(),
@@ -41,9 +41,9 @@ pub(super) async fn judge(
         return None;
     }
     let claim = format!("data-{}", pod.name_any());
-    let claim = stores.claims.named(parts.namespace(), &claim)?;
+    let claim = stores.claims.named(handle.namespace(), &claim)?;
     let volume = claim.spec.as_ref()?.volume_name.as_ref()?;
-    let Some(reach) = volume_terms(parts.context, volume).await else {
+    let Some(reach) = volume_terms(handle.context, volume).await else {
         // A needless copy does less harm than a restart after which the pod finds no node.
         return Some(has.node_name.is_some());
     };

@@ -5,7 +5,7 @@
 
 use super::ask::{BrokerToAsk, twice};
 use super::readers::{address, witness};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::topics;
 use crate::model::{Answer, GroupSeen};
 use crate::runtime::context::key;
@@ -18,16 +18,16 @@ const AT_ONCE: usize = 4;
 
 /// Gives one member of each group its `metadata`.
 pub(super) async fn add(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     admin: &AdminClient,
     brokers: &[BrokerToAsk],
     groups: &mut BTreeMap<i32, GroupSeen>,
 ) {
-    let memory = &parts.context.tables;
-    let cluster = parts.cluster.cluster_name();
+    let memory = &handle.context.tables;
+    let cluster = handle.cluster.cluster_name();
     let mut known = memory
         .lock()
-        .get(&key(parts.cluster))
+        .get(&key(handle.cluster))
         .cloned()
         .unwrap_or_default();
     known.retain(|index, _| groups.contains_key(index));
@@ -44,7 +44,7 @@ pub(super) async fn add(
             });
         }
     }
-    let placed = topics::placed(parts.context, parts.cluster);
+    let placed = topics::placed(handle.context, handle.cluster);
     let mut responses = futures::stream::iter(reads).buffer_unordered(AT_ONCE);
     while let Some((index, ordinal, read)) = responses.next().await {
         match read {
@@ -61,5 +61,5 @@ pub(super) async fn add(
             }
         }
     }
-    memory.lock().insert(key(parts.cluster), known);
+    memory.lock().insert(key(handle.cluster), known);
 }

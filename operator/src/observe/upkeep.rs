@@ -2,46 +2,54 @@
 
 use super::{scratch_volumes, state_format};
 use crate::live::masters::every_master;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::{Answer, DefaultQuotaSeen, Desired, MasterQuota, Observed, UpkeepSeen, held};
 use crate::resources::quota::QuotaWish;
 use futures::future::join_all;
 use rmq_protocol::body::Roster;
 use std::collections::BTreeMap;
 
-pub(crate) async fn read(parts: Parts<'_>, observed: &Observed, desired: &Desired) -> UpkeepSeen {
-    let rosters = rosters(parts, observed).await;
-    let brokers = &parts.cluster.spec.brokers;
+pub(crate) async fn read(
+    handle: ClusterHandle<'_>,
+    observed: &Observed,
+    desired: &Desired,
+) -> UpkeepSeen {
+    let rosters = if desired.updates_rosters() {
+        rosters(handle, observed).await
+    } else {
+        BTreeMap::new()
+    };
+    let brokers = &handle.cluster.spec.brokers;
     let roster_indexes = rosters
         .values()
         .flat_map(|roster| roster.groups.keys())
         .filter_map(|name| Some((name.clone(), brokers.index_of(name)?)))
         .collect();
-    let status = parts.cluster.status.as_ref();
+    let status = handle.cluster.status.as_ref();
     UpkeepSeen {
-        unrecorded_formats: state_format::unrecorded(parts, observed).await,
+        unrecorded_formats: state_format::unrecorded(handle, observed).await,
         rosters,
         roster_indexes,
-        default_quota: default_quota(parts, observed, desired).await,
+        default_quota: default_quota(handle, observed, desired).await,
         accepted_teams: status.map_or_else(Vec::new, |status| status.teams.clone()),
-        unmarked_volumes: scratch_volumes::unmarked(parts),
+        unmarked_volumes: scratch_volumes::unmarked(handle),
     }
 }
 
 /// Asks only the NameServers that responded a moment ago.
-async fn rosters(parts: Parts<'_>, observed: &Observed) -> BTreeMap<String, Roster> {
+async fn rosters(handle: ClusterHandle<'_>, observed: &Observed) -> BTreeMap<String, Roster> {
     let mut requests = Vec::new();
     for (name_server, view) in &observed.name_servers.views {
         if view.known().is_some() {
-            requests.push(roster(parts, name_server));
+            requests.push(roster(handle, name_server));
         }
     }
     join_all(requests).await.into_iter().flatten().collect()
 }
 
-async fn roster(parts: Parts<'_>, name_server: &str) -> Option<(String, Roster)> {
-    let address = parts.name_server_address(name_server).ok()?;
-    match parts.admin().roster_at(&address, None).await {
+async fn roster(handle: ClusterHandle<'_>, name_server: &str) -> Option<(String, Roster)> {
+    let address = handle.name_server_address(name_server).ok()?;
+    match handle.admin().roster_at(&address, None).await {
         Ok(roster) => Some((name_server.to_owned(), roster?)),
         Err(error) => {
             tracing::debug!(%error, "cannot read the broker groups that a NameServer expects");
@@ -52,7 +60,7 @@ async fn roster(parts: Parts<'_>, name_server: &str) -> Option<(String, Roster)>
 
 /// No broker is asked unless the spec has the quota, or the status says that a master may still have it.
 async fn default_quota(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     observed: &Observed,
     desired: &Desired,
 ) -> DefaultQuotaSeen {
@@ -60,30 +68,30 @@ async fn default_quota(
     if is_suspended || held(observed, desired).is_some() {
         return DefaultQuotaSeen::NotRead;
     }
-    let status = parts.cluster.status.as_ref();
+    let status = handle.cluster.status.as_ref();
     let was_applied = status.is_some_and(|status| status.default_user_quota.is_some());
-    let spec = parts.cluster.spec.default_user_quota.as_deref();
+    let spec = handle.cluster.spec.default_user_quota.as_deref();
     let quota = match QuotaWish::of_default(spec, was_applied) {
         Ok(Some(quota)) => quota,
         Ok(None) => return DefaultQuotaSeen::NotRead,
         Err(why) => return DefaultQuotaSeen::Invalid(why),
     };
-    let admin = parts.admin();
-    let tables = &parts.context.quota_tables;
-    let mut masters = Vec::new();
-    for master in every_master(parts) {
+    let admin = &handle.admin();
+    let quota = &quota;
+    let tables = &handle.context.quota_tables;
+    let requests = every_master(handle).into_iter().map(|master| async move {
         let is_current = match master.address {
-            Ok(address) => match Box::pin(quota.compare(&admin, &address, tables)).await {
+            Ok(address) => match Box::pin(quota.compare(admin, &address, tables)).await {
                 Ok(is_same) => Answer::Known(is_same == Some(true)),
                 Err(error) => Answer::Unknown(error.to_string()),
             },
             Err(why) => Answer::Unknown(why),
         };
-        masters.push(MasterQuota {
+        MasterQuota {
             group: master.index,
             broker_name: master.broker,
             is_current,
-        });
-    }
-    DefaultQuotaSeen::Masters(masters)
+        }
+    });
+    DefaultQuotaSeen::Masters(join_all(requests).await)
 }

@@ -15,7 +15,7 @@ pub(super) fn before_changes(draft: &mut Draft<'_>) {
     if let Some(formats) = &observed.upkeep.unrecorded_formats {
         add(draft, Upkeep::RecordStateFormats(formats.clone()));
     }
-    if !desired.faulty && !desired.hibernated {
+    if desired.updates_rosters() {
         rosters(draft);
     }
     if held(observed, desired).is_none() {

@@ -5,7 +5,7 @@
 use super::lifecycle::{BrokerResource, Report, Target};
 use crate::live::acls::{TEAM_ENTRIES_MAX, acl_of, ensure_access_control, fits};
 use crate::live::masters::on_every_master;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::teams;
 use crate::resources::outcome::{NotApplied, Outcome};
 use crate::resources::user::unless_unsupported;
@@ -29,18 +29,18 @@ impl BrokerResource for AclPolicy {
     }
 
     async fn apply(&self, (): &(), target: &Target<'_>) -> Result<(Outcome, ()), NotApplied> {
-        ensure_access_control(target.parts())?;
-        if self.needs_grant() || refused_team(&self.spec.user, target.parts()).is_some() {
+        ensure_access_control(target.handle())?;
+        if self.needs_grant() || refused_team(&self.spec.user, target.handle()).is_some() {
             return Ok((Box::pin(replace_part(self, target)).await?, ()));
         }
-        let acl = &acl_of(&self.spec.user, target.parts())?;
+        let acl = &acl_of(&self.spec.user, target.handle())?;
         let replace = |master: String| async move {
             target
                 .admin
                 .replace_acl_at(&master, &self.spec.user, acl)
                 .await
         };
-        Ok((on_every_master(target.parts(), replace).await, ()))
+        Ok((on_every_master(target.handle(), replace).await, ()))
     }
 
     async fn delete(
@@ -49,12 +49,12 @@ impl BrokerResource for AclPolicy {
         _: ClusterName,
         target: &Target<'_>,
     ) -> Result<Vec<String>, String> {
-        if self.needs_grant() || refused_team(&self.spec.user, target.parts()).is_some() {
+        if self.needs_grant() || refused_team(&self.spec.user, target.handle()).is_some() {
             let outcome = Box::pin(replace_part(self, target)).await;
             return outcome.map_err(|(_, why)| why)?.into_complete();
         }
         let (user, admin) = (&self.spec.user, &target.admin);
-        let rest = &acl_of(user, target.parts()).map_err(|(_, why)| why)?;
+        let rest = &acl_of(user, target.handle()).map_err(|(_, why)| why)?;
         let replace = |master: String| async move {
             if rmq_auth::check_username(user).is_ok()
                 && unless_unsupported(admin.user_at(&master, user).await)?.is_some()
@@ -63,7 +63,7 @@ impl BrokerResource for AclPolicy {
             }
             Ok(())
         };
-        on_every_master(target.parts(), replace)
+        on_every_master(target.handle(), replace)
             .await
             .into_complete()
     }
@@ -86,9 +86,9 @@ impl BrokerResource for AclPolicy {
 }
 
 /// The prefix of the team whose `User` of this name is outside its grant.
-fn refused_team<'a>(username: &str, parts: Parts<'a>) -> Option<&'a str> {
-    let user = teams::manager_of::<User>(parts, username)?;
-    let grant = grants::in_force(parts.cluster, user.own_namespace()).ok()?;
+fn refused_team<'a>(username: &str, handle: ClusterHandle<'a>) -> Option<&'a str> {
+    let user = teams::manager_of::<User>(handle, username)?;
+    let grant = grants::in_force(handle.cluster, user.own_namespace()).ok()?;
     user.confined(grant)
         .is_err()
         .then_some(grant.prefix.as_str())
@@ -108,24 +108,24 @@ fn is_grantable(entry: &PolicyEntryInfo, prefix: &str) -> bool {
 /// A team replaces only the entries under its prefix, because the user may be anybody's. A refused `User` keeps
 /// those that it can have given itself, and no others.
 async fn replace_part(policy: &AclPolicy, target: &Target<'_>) -> Result<Outcome, NotApplied> {
-    let parts = target.parts();
+    let handle = target.handle();
     let admin = &target.admin;
     let user = &policy.spec.user;
     let is_deleted = policy.metadata.deletion_timestamp.is_some();
-    if policy.needs_grant() && !is_deleted && !fits(policy, parts) {
+    if policy.needs_grant() && !is_deleted && !fits(policy, handle) {
         let limit = TEAM_ENTRIES_MAX;
         return Err(AdmissionError::TooManyEntries { limit }.into());
     }
-    let grant = grants::in_force(parts.cluster, policy.own_namespace()).ok();
+    let grant = grants::in_force(handle.cluster, policy.own_namespace()).ok();
     let is_ours =
         |entry: &PolicyEntryInfo| grant.is_none_or(|grant| is_under(entry, &grant.prefix));
-    let refused = refused_team(user, parts);
+    let refused = refused_team(user, handle);
     let stays = &|entry: &PolicyEntryInfo| {
         !is_ours(entry) || refused.is_some_and(|prefix| is_grantable(entry, prefix))
     };
-    let lock = teams::inventory(parts).await.acl_lock();
+    let lock = teams::inventory(handle).await.acl_lock();
     let _editing = lock.lock().await;
-    let mut part = acl_of(user, parts)?.pop().unwrap_or_default();
+    let mut part = acl_of(user, handle)?.pop().unwrap_or_default();
     part.entries.retain(is_ours);
     let part = &part;
     let replace = |master: String| async move {
@@ -140,5 +140,5 @@ async fn replace_part(policy: &AclPolicy, target: &Target<'_>) -> Result<Outcome
         acl.retain(|stored| !stored.entries.is_empty());
         admin.replace_acl_at(&master, user, &acl).await
     };
-    Ok(on_every_master(parts, replace).await)
+    Ok(on_every_master(handle, replace).await)
 }

@@ -6,7 +6,7 @@
 //! broker without `deletionPolicy: Delete`, and nothing is written to one while its cluster is paused.
 
 use crate::live::masters::undrained;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::runtime::context::Context;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
@@ -78,7 +78,7 @@ pub(crate) fn passed_over(
     cluster: &RocketMQCluster,
     asked: &[String],
 ) -> Option<String> {
-    let mut indexes = undrained(Parts { context, cluster });
+    let mut indexes = undrained(ClusterHandle { context, cluster });
     indexes.extend(0..cluster.spec.brokers.groups);
     let missing: Vec<String> = indexes
         .into_iter()

@@ -6,7 +6,7 @@
 use super::broker_object::{self, AT_REST, BUSY};
 use crate::build::Kind;
 use crate::live::declared::{Stored, objects, rank};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::{masters, teams};
 use crate::resources::brokers::{Brokers, Host, Master};
 use crate::resources::group_tables::GroupTables;
@@ -30,8 +30,8 @@ pub(crate) struct Target<'a> {
 }
 
 impl<'a> Target<'a> {
-    pub(crate) fn parts(&self) -> Parts<'a> {
-        Parts {
+    pub(crate) fn handle(&self) -> ClusterHandle<'a> {
+        ClusterHandle {
             context: self.context,
             cluster: self.cluster,
         }
@@ -41,7 +41,7 @@ impl<'a> Target<'a> {
         if let Some(why) = broker_object::paused(cluster) {
             return Err(why);
         }
-        let admin = Parts { context, cluster }.identified_admin().await;
+        let admin = ClusterHandle { context, cluster }.identified_admin().await;
         Ok(Self {
             context,
             cluster,
@@ -64,7 +64,7 @@ impl Brokers for Target<'_> {
     }
 
     fn hosts(&self) -> Vec<Host> {
-        masters::hosts(self.parts())
+        masters::hosts(self.handle())
     }
 
     fn group_tables(&self) -> &GroupTables {
@@ -106,7 +106,7 @@ pub(crate) trait BrokerResource: Stored {
     ) -> impl Future<Output = Result<(Outcome, Self::Details), NotApplied>> + Send;
 
     /// What still takes effect of a team's refused edit.
-    fn when_refused(&self, _parts: Parts<'_>) -> impl Future<Output = ()> + Send {
+    fn when_refused(&self, _handle: ClusterHandle<'_>) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }
 
@@ -142,7 +142,7 @@ impl<K: BrokerResource> Reconcile for K {
         let clusters = &context.stores.clusters;
         let cached = clusters.named(cluster_namespace, self.cluster_name());
         let cluster = cached.as_ref().and_then(|cached| cached.0.as_ref().ok());
-        let parts = cluster.map(|cluster| Parts { context, cluster });
+        let handle = cluster.map(|cluster| ClusterHandle { context, cluster });
         let owns = || cluster.is_some_and(|cluster| team_owns_name(self, cluster));
         let deletes = self.deletes() && (!self.needs_grant() || owns());
         // A team's object that was never admitted has nothing to delete.
@@ -150,12 +150,12 @@ impl<K: BrokerResource> Reconcile for K {
         let was_admitted = is_held || !self.needs_grant();
         let hold = |held| context.set_finalizer(K::KIND, self, (FINALIZER_BROKER_OBJECT, held));
         if self.meta().deletion_timestamp.is_none() {
-            let admitted = Box::pin(admit(self, parts)).await;
+            let admitted = Box::pin(admit(self, handle)).await;
             hold(deletes && (was_admitted || admitted.is_ok())).await?;
-            if let (Err((ConditionReason::NotGranted, _)), Some(parts)) = (&admitted, parts)
+            if let (Err((ConditionReason::NotGranted, _)), Some(handle)) = (&admitted, handle)
                 && (is_held && owns())
             {
-                Box::pin(self.when_refused(parts)).await;
+                Box::pin(self.when_refused(handle)).await;
             }
             let applied = match admitted {
                 Ok((object, name, target)) => Box::pin(object.apply(&name, &target)).await,
@@ -163,8 +163,8 @@ impl<K: BrokerResource> Reconcile for K {
             };
             return report(self, context, applied).await;
         }
-        if let Some(parts) = parts.filter(|_| deletes && was_admitted)
-            && let Err(why) = Box::pin(delete(self, parts)).await
+        if let Some(handle) = handle.filter(|_| deletes && was_admitted)
+            && let Err(why) = Box::pin(delete(self, handle)).await
         {
             return report(self, context, Err(why)).await;
         }
@@ -183,14 +183,14 @@ fn team_owns_name<K: BrokerResource>(object: &K, cluster: &RocketMQCluster) -> b
 /// The object as it may be applied, and where.
 async fn admit<'a, K: BrokerResource>(
     object: &K,
-    parts: Option<Parts<'a>>,
+    handle: Option<ClusterHandle<'a>>,
 ) -> Result<(Box<K>, K::Name, Target<'a>), NotApplied> {
-    let Some(parts) = parts else {
+    let Some(handle) = handle else {
         let text = format!("RocketMQCluster {} does not exist", object.cluster_name());
         return Err((ConditionReason::ClusterNotFound, text));
     };
-    let others = namesakes(object, parts);
-    let may_know = || !object.needs_grant() || grants::is_granted(object, parts.cluster);
+    let others = namesakes(object, handle);
+    let may_know = || !object.needs_grant() || grants::is_granted(object, handle.cluster);
     if let Some(other) = others.first()
         && rank(other) < rank(object)
         && may_know()
@@ -205,14 +205,17 @@ async fn admit<'a, K: BrokerResource>(
         return Err((ConditionReason::NameConflict, text));
     }
     let name = K::parse_name(object.stored_name()).map_err(invalid)?;
-    let target = Target::new(parts.context, parts.cluster).await?;
-    Ok((Box::new(teams::admit(object, parts).await?), name, target))
+    let target = Target::new(handle.context, handle.cluster).await?;
+    Ok((Box::new(teams::admit(object, handle).await?), name, target))
 }
 
 /// Succeeds once the brokers hold nothing that this object should delete.
-async fn delete<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Result<(), NotApplied> {
-    let Parts { context, cluster } = parts;
-    let owns = broker_object::is_sole_owner(object.conditions().iter(), &namesakes(object, parts));
+async fn delete<K: BrokerResource>(
+    object: &K,
+    handle: ClusterHandle<'_>,
+) -> Result<(), NotApplied> {
+    let ClusterHandle { context, cluster } = handle;
+    let owns = broker_object::is_sole_owner(object.conditions().iter(), &namesakes(object, handle));
     if owns
         && !broker_object::skips_cleanup(object)
         && cluster.metadata.deletion_timestamp.is_none()
@@ -258,10 +261,10 @@ async fn report<K: BrokerResource>(
 }
 
 /// The other objects that have the same name on the same cluster. Policies add up, so they have none.
-fn namesakes<K: BrokerResource>(object: &K, parts: Parts<'_>) -> Vec<K> {
-    objects(parts, Some(object.stored_name()), |other: &K| {
+fn namesakes<K: BrokerResource>(object: &K, handle: ClusterHandle<'_>) -> Vec<K> {
+    objects(handle, Some(object.stored_name()), |other: &K| {
         K::KIND != Kind::AclPolicy
             && other.uid() != object.uid()
-            && grants::may_name(other, parts.cluster)
+            && grants::may_name(other, handle.cluster)
     })
 }

@@ -8,7 +8,7 @@ use crate::execute::security::write_secret;
 use crate::live::accounts::admins_update;
 use crate::live::acls::{acl_of, ensure_access_control};
 use crate::live::masters::on_every_master;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::secret::{SecretError, StoredSecret, now, time};
 use crate::live::teams;
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
@@ -48,42 +48,42 @@ impl BrokerResource for User {
         name: &String,
         target: &Target<'_>,
     ) -> Result<(Outcome, Option<i64>), NotApplied> {
-        let (parts, admin, now) = (target.parts(), &target.admin, now());
-        let mut credentials = Box::pin(Credentials::provide(self, parts)).await?;
-        ensure_access_control(parts)?;
+        let (handle, admin, now) = (target.handle(), &target.admin, now());
+        let mut credentials = Box::pin(Credentials::provide(self, handle)).await?;
+        ensure_access_control(handle)?;
         // A mistake in the permissions or a lost password Secret must not keep a user from being disabled.
         let (info, acl) = (
             &user_info(self, &credentials.passwords, now),
-            acl_of(name, parts),
+            acl_of(name, handle),
         );
         let quota = QuotaWish::of_user(self).map_err(invalid);
         let account = Account {
             info,
             acl: acl.as_deref().ok(),
         };
-        let is_granted = move || is_still_granted(self, parts.context);
+        let is_granted = move || is_still_granted(self, handle.context);
         let valid_quota = quota.as_ref().ok().and_then(Option::as_ref);
-        let outcome = on_every_master(parts, |master| async move {
+        let outcome = on_every_master(handle, |master| async move {
             account.apply_if_granted(admin, &master, is_granted).await?;
             if let Some(quota) = valid_quota.filter(|_| is_granted()) {
                 quota
-                    .apply(admin, &master, &parts.context.quota_tables)
+                    .apply(admin, &master, &handle.context.quota_tables)
                     .await?;
             }
             Ok(())
         })
         .await;
         if is_admin(self)
-            && let Some(update) = Box::pin(admins_update(parts)).await?
+            && let Some(update) = Box::pin(admins_update(handle)).await?
         {
-            Box::pin(write_secret(parts, update)).await?;
+            Box::pin(write_secret(handle, update)).await?;
         }
         if outcome.failed.is_empty() {
             let is_rotated = credentials.passwords.confirm(self, now);
             credentials.store(self).await?;
             if is_rotated {
                 let (about, note) = (self.object_ref(&()), "the Secret has a new password");
-                parts
+                handle
                     .context
                     .events
                     .tell(&about, EventReason::PasswordRotated, note)
@@ -104,14 +104,14 @@ impl BrokerResource for User {
 
     /// A mistake must not keep a user from being disabled, or its clients from trusting a new CA. The reconcile is
     /// repeated, and so is this.
-    async fn when_refused(&self, parts: Parts<'_>) {
-        let is_first = teams::manager_of::<Self>(parts, self.username()).as_ref() == Some(self);
+    async fn when_refused(&self, handle: ClusterHandle<'_>) {
+        let is_first = teams::manager_of::<Self>(handle, self.username()).as_ref() == Some(self);
         if !self.spec.enabled && is_first {
-            let _ = teams::disable_users(parts, &|name| name == self.username()).await;
+            let _ = teams::disable_users(handle, &|name| name == self.username()).await;
         }
-        let secret = StoredSecret::read_in(parts, self.own_namespace(), self.secret_name()).await;
+        let secret = StoredSecret::read_in(handle, self.own_namespace(), self.secret_name()).await;
         if let Some(mut secret) = secret.ok().filter(StoredSecret::exists)
-            && let Ok(connection) = Box::pin(connection(self, parts)).await
+            && let Ok(connection) = Box::pin(connection(self, handle)).await
         {
             let files = secret.files().into_iter().chain(connection).collect();
             let _ = secret.write(files, self.controller_owner_ref(&())).await;
@@ -126,12 +126,12 @@ impl BrokerResource for User {
         target: &Target<'_>,
     ) -> Result<Vec<String>, String> {
         let delete = |master: String| async move {
-            if self.needs_grant() && teams::inventory(target.parts()).await.is_super_user(name) {
+            if self.needs_grant() && teams::inventory(target.handle()).await.is_super_user(name) {
                 return Ok(());
             }
             unless_unsupported(target.admin.delete_user_at(&master, name).await)
         };
-        on_every_master(target.parts(), delete)
+        on_every_master(target.handle(), delete)
             .await
             .into_complete()
     }
@@ -179,11 +179,12 @@ struct Credentials<'a> {
 }
 
 impl<'a> Credentials<'a> {
-    async fn provide(user: &User, parts: Parts<'a>) -> Result<Self, SecretError> {
-        let secret = StoredSecret::read_in(parts, user.own_namespace(), user.secret_name()).await?;
+    async fn provide(user: &User, handle: ClusterHandle<'a>) -> Result<Self, SecretError> {
+        let secret =
+            StoredSecret::read_in(handle, user.own_namespace(), user.secret_name()).await?;
         let rotation = user.annotations().get(ANNOTATION_ROTATE_PASSWORD);
         let (passwords, unreadable) = match (
-            given_password(user, parts).await,
+            given_password(user, handle).await,
             Passwords::read(&secret.files()),
         ) {
             (Ok(given), stored) => (Passwords::requested(stored, given, rotation), None),
@@ -193,7 +194,7 @@ impl<'a> Credentials<'a> {
         let mut credentials = Self {
             secret,
             passwords,
-            connection: Box::pin(connection(user, parts)).await?,
+            connection: Box::pin(connection(user, handle)).await?,
             unreadable,
         };
         credentials.store(user).await?;
@@ -209,20 +210,20 @@ impl<'a> Credentials<'a> {
 }
 
 /// The endpoints and the CA, which pods in another namespace cannot read where the cluster keeps them.
-async fn connection(user: &User, parts: Parts<'_>) -> Result<Files, SecretError> {
+async fn connection(user: &User, handle: ClusterHandle<'_>) -> Result<Files, SecretError> {
     if user.spec.cluster_namespace.is_none() {
         return Ok(Files::new());
     }
-    let (build, cluster) = (parts.build(), parts.cluster);
+    let (build, cluster) = (handle.build(), handle.cluster);
     let of_proxy = || cluster.spec.proxy.clone()?.tls?.secret_ref;
     let custom = [build.security().tls.secret_ref, of_proxy()];
     let mut secrets = vec![build.names().ca_cert_secret()];
     secrets.extend(custom.into_iter().flatten().map(|it| it.name));
     let mut files = Files::from([("nameServer".into(), build.names().name_server_list())]);
-    let host = format!("{}.{}.svc", build.names().name_server(), parts.namespace());
+    let host = format!("{}.{}.svc", build.names().name_server(), handle.namespace());
     files.insert("tlsServerName".into(), host);
     for name in secrets {
-        if let Some(ca) = StoredSecret::read(parts, name).await?.files().get(CA_CERT) {
+        if let Some(ca) = StoredSecret::read(handle, name).await?.files().get(CA_CERT) {
             (files.entry(CA_CERT.into()).or_default()).extend([ca.trim_end(), "\n"]);
         }
     }
@@ -233,12 +234,15 @@ async fn connection(user: &User, parts: Parts<'_>) -> Result<Files, SecretError>
     Ok(files)
 }
 
-async fn given_password(user: &User, parts: Parts<'_>) -> Result<Option<String>, SecretError> {
+async fn given_password(
+    user: &User,
+    handle: ClusterHandle<'_>,
+) -> Result<Option<String>, SecretError> {
     let Some(reference) = &user.spec.password_secret_ref else {
         return Ok(None);
     };
     let (secret, key) = (
-        StoredSecret::read_in(parts, user.own_namespace(), reference.name.clone()).await?,
+        StoredSecret::read_in(handle, user.own_namespace(), reference.name.clone()).await?,
         &reference.key,
     );
     let text = secret.files().remove(key);

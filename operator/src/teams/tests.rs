@@ -168,7 +168,10 @@ proptest! {
     #[test]
     fn no_admitted_object_yields_a_right_outside_its_grant(permissions in vec(permission(), 1..12)) {
         let own = json!({"topics": ["a-own"], "actions": ["Pub"]});
-        let (grant, mut ledger, mut users, mut policies) = (grant(), Ledger::default(), Vec::new(), Vec::new());
+        let grant = grant();
+        let mut ledger = Ledger::default();
+        let mut users = Vec::new();
+        let mut policies = Vec::new();
         for it in permissions.iter().chain([&own]) {
             users.extend(ledger.admit(&grant, &object::<User>("a-x", json!({"permissions": [it]}))));
             for user in ["a-x", "b-x"] {
@@ -199,7 +202,8 @@ proptest! {
     fn no_series_of_users_multiplies_a_teams_share(
         steps in vec((0..6_u8, option::of(1..120_i32), any::<bool>()), 1..30),
     ) {
-        let (mut ledger, mut broker) = (Ledger::default(), BTreeMap::new());
+        let mut ledger = Ledger::default();
+        let mut broker = BTreeMap::new();
         for (number, rate, is_read) in steps {
             let spec = json!({"quota": {"sendMessagesPerSecond": rate, "topics": 9}});
             if let Ok(user) = ledger.admit(&grant(), &object::<User>(&format!("a-{number}"), spec)) {

@@ -5,7 +5,7 @@
 
 use crate::live::addresses::file;
 use crate::live::masters::{master_address, undrained};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::spec::archive_keys::GIVE_UP;
 use rmq_admin::Part;
 use rmq_operator_api::keys::ANNOTATION_GIVE_UP_ARCHIVE;
@@ -13,15 +13,15 @@ use rmq_operator_api::{Field, Problem, Reason};
 use rmq_protocol::body::{HoldingKind, OtherReaders};
 
 /// Why the manifest's `archive`, or its absence, is not applied.
-pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
-    for (index, url) in abandoned(parts) {
-        let broker = parts.build().names().broker_name(index);
-        let history = match retained_topic(parts, index).await {
+pub(super) async fn problem(handle: ClusterHandle<'_>) -> Option<Problem> {
+    for (index, url) in abandoned(handle) {
+        let broker = handle.build().names().broker_name(index);
+        let history = match retained_topic(handle, index).await {
             Ok(None) => continue,
             Ok(Some(topic)) => format!("where it retains messages of {topic}"),
             Err(why) => format!("and cannot list what it retains there ({why})"),
         };
-        let remedy = if parts.cluster.spec.archive.is_some() {
+        let remedy = if handle.cluster.spec.archive.is_some() {
             "keep the credentialsSecret, caBundle and volume until the old archive is copied"
         } else {
             "put archive back"
@@ -39,33 +39,33 @@ pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
 }
 
 /// The groups that would lose access to their archive without a confirmation, each with its URL.
-pub(super) fn abandoned(parts: Parts<'_>) -> Vec<(i32, String)> {
-    let build = parts.build();
+pub(super) fn abandoned(handle: ClusterHandle<'_>) -> Vec<(i32, String)> {
+    let build = handle.build();
     let url_of = |index: i32| {
-        let told = file(parts, index, &build.names().broker_pod(index, 0))?;
+        let told = file(handle, index, &build.names().broker_pod(index, 0))?;
         let url = told.get("archiveUrl")?;
         let wanted = build.broker_keys(index, 0);
         let stays = ["archiveUrl", "archiveEndpoint"]
             .into_iter()
             .all(|key| told.get(key) == wanted.get(key));
         let mut given_up = wanted.get(GIVE_UP).into_iter().flat_map(|it| it.split(','));
-        if stays || given_up.any(|it| it.trim() == url) || !parts.group(index)?.status?.opened {
+        if stays || given_up.any(|it| it.trim() == url) || !handle.group(index)?.status?.opened {
             return None;
         }
-        let set = parts.stateful_set(&build.names().group(index));
+        let set = handle.stateful_set(&build.names().group(index));
         let pod = set
             .as_ref()
             .and_then(|it| it.spec.as_ref()?.template.spec.as_ref());
         let keeps_access = pod.is_some_and(|pod| build.keeps_access(url, pod));
         (!keeps_access).then(|| (index, url.clone()))
     };
-    undrained(parts).into_iter().filter_map(url_of).collect()
+    undrained(handle).into_iter().filter_map(url_of).collect()
 }
 
 /// The first topic that has history in a group.
-async fn retained_topic(parts: Parts<'_>, index: i32) -> Result<Option<String>, String> {
-    let (address, others) = (master_address(parts, index)?, OtherReaders::default());
-    let admin = parts.identified_admin().await;
+async fn retained_topic(handle: ClusterHandle<'_>, index: i32) -> Result<Option<String>, String> {
+    let (address, others) = (master_address(handle, index)?, OtherReaders::default());
+    let admin = handle.identified_admin().await;
     let holdings = admin.holdings_at(&address, Part::Broker, &others).await;
     let mut items = holdings
         .map_err(|error| error.to_string())?

@@ -5,7 +5,7 @@
 
 use crate::live::addresses::file;
 use crate::live::masters::masters;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::units::timestamp;
 use crate::resources::default_retention::{shortens, shorter_log};
 use crate::resources::retention::{is_confirmed, parse, warning};
@@ -14,32 +14,32 @@ use rmq_protocol::{body::RetentionSource, retention::Retention};
 use rmq_types::{AgreedTime, Clock as _, SystemClock};
 
 /// Why the manifest's default retention is not applied, with what it would remove.
-pub(super) async fn problem(parts: Parts<'_>) -> Option<Problem> {
-    let Some(Shortening(next)) = unconfirmed(parts) else {
-        return log_problem(parts).await;
+pub(super) async fn problem(handle: ClusterHandle<'_>) -> Option<Problem> {
+    let Some(Shortening(next)) = unconfirmed(handle) else {
+        return log_problem(handle).await;
     };
-    Some(worded(next, removed(parts, next).await))
+    Some(worded(next, removed(handle, next).await))
 }
 
 /// The same without the number, for a caller that cannot reach the brokers.
-pub(super) fn problem_offline(parts: Parts<'_>) -> Option<Problem> {
-    Some(worded(unconfirmed(parts)?.0, None))
+pub(super) fn problem_offline(handle: ClusterHandle<'_>) -> Option<Problem> {
+    Some(worded(unconfirmed(handle)?.0, None))
 }
 
 /// A shorter default, or the removal of the default.
 struct Shortening(Option<Retention>);
 
-fn unconfirmed(parts: Parts<'_>) -> Option<Shortening> {
-    let spec = &parts.cluster.spec;
+fn unconfirmed(handle: ClusterHandle<'_>) -> Option<Shortening> {
+    let spec = &handle.cluster.spec;
     let text = spec.archive.as_ref().and_then(|it| it.retention.as_ref());
     // Validation reports a text that is not valid.
     let next = text.map(parse).transpose().ok()?;
     let is_shorter = (0..spec.brokers.groups).any(|index| {
-        let pod = parts.build().names().broker_pod(index, 0);
+        let pod = handle.build().names().broker_pod(index, 0);
         let wanted = spec.brokers.config_of(index);
-        file(parts, index, &pod).is_some_and(|told| shortens(&told, next, &wanted))
+        file(handle, index, &pod).is_some_and(|told| shortens(&told, next, &wanted))
     });
-    (is_shorter && !is_confirmed(&parts.cluster.metadata, next)).then_some(Shortening(next))
+    (is_shorter && !is_confirmed(&handle.cluster.metadata, next)).then_some(Shortening(next))
 }
 
 fn worded(next: Option<Retention>, removed: Option<u64>) -> Problem {
@@ -50,11 +50,11 @@ fn worded(next: Option<Retention>, removed: Option<u64>) -> Problem {
     }
 }
 
-async fn log_problem(parts: Parts<'_>) -> Option<Problem> {
-    let cluster = parts.cluster;
-    for (index, master) in (0..).zip(masters(parts.context, cluster)) {
-        let pod = parts.build().names().broker_pod(index, 0);
-        let told = file(parts, index, &pod);
+async fn log_problem(handle: ClusterHandle<'_>) -> Option<Problem> {
+    let cluster = handle.cluster;
+    for (index, master) in (0..).zip(masters(handle.context, cluster)) {
+        let pod = handle.build().names().broker_pod(index, 0);
+        let told = file(handle, index, &pod);
         let wanted = cluster.spec.brokers.config_of(index);
         let Some((next, says)) = told.and_then(|it| shorter_log(cluster, &it, &wanted)) else {
             continue;
@@ -63,7 +63,7 @@ async fn log_problem(parts: Parts<'_>) -> Option<Problem> {
         let created = cluster.metadata.creation_timestamp.as_ref();
         let mut oldest = created.map(|it| timestamp(it).millis());
         if let Ok(at) = master.address
-            && let Ok(held) = parts.admin().retention_at(&at, None).await
+            && let Ok(held) = handle.admin().retention_at(&at, None).await
         {
             let all = held.topics.iter();
             let in_log = all.filter(|it| !held.has_archive || it.source == RetentionSource::Log);
@@ -81,9 +81,9 @@ async fn log_problem(parts: Parts<'_>) -> Option<Problem> {
 }
 
 /// None unless every master reports its number.
-async fn removed(parts: Parts<'_>, next: Option<Retention>) -> Option<u64> {
-    let (admin, mut sum) = (parts.admin(), 0_u64);
-    for master in masters(parts.context, parts.cluster) {
+async fn removed(handle: ClusterHandle<'_>, next: Option<Retention>) -> Option<u64> {
+    let (admin, mut sum) = (handle.admin(), 0_u64);
+    for master in masters(handle.context, handle.cluster) {
         let address = master.address.ok()?;
         let preview = admin.preview_retention_at(&address, None, next).await;
         sum = sum.saturating_add(preview.ok()?.removed_messages);

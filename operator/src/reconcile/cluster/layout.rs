@@ -4,7 +4,7 @@
 //! problem to be told, and no broker is started with them.
 
 use crate::build::Kind;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::spec::config_files::origin;
 use crate::spec::config_keys::fixed_changes;
 use rmq_operator_api::{Field, Problem, Reason};
@@ -16,20 +16,20 @@ use std::collections::BTreeMap;
 const BROKER_FILE: &str = ".conf";
 
 /// The first key that a disk of the cluster contradicts.
-pub(super) fn problem(parts: Parts<'_>) -> Option<Problem> {
-    let build = parts.build();
-    (0..parts.cluster.spec.brokers.groups).find_map(|index| {
-        let status = parts.group(index)?.status?;
+pub(super) fn problem(handle: ClusterHandle<'_>) -> Option<Problem> {
+    let build = handle.build();
+    (0..handle.cluster.spec.brokers.groups).find_map(|index| {
+        let status = handle.group(index)?.status?;
         let name = build.names().group(index);
-        let stores = &parts.context.stores;
-        let live = stores.live(Kind::ConfigMap, parts.namespace(), &name)?;
+        let stores = &handle.context.stores;
+        let live = stores.live(Kind::ConfigMap, handle.namespace(), &name)?;
         let (has, wanted) = (file(&live)?, build.broker_keys(index, 0));
         let key = fixed_changes(&has, &wanted).find(|_| status.opened)?;
         let value = has.get(key).map_or("its default", String::as_str);
         let says =
             format!("the volumes of {name} were created with {value}, which cannot be changed");
         Some(Problem {
-            field: origin(&parts.cluster.spec, Field::BrokerConfigKey(key.to_owned())),
+            field: origin(&handle.cluster.spec, Field::BrokerConfigKey(key.to_owned())),
             reason: Reason::Program { says },
         })
     })

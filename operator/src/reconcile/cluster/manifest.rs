@@ -2,7 +2,7 @@
 
 use super::{layout, security};
 use crate::build::{Build, KeyClass, Names};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::{migration, restore};
 use crate::model::{Desired, Observed};
 use crate::observe::state_format;
@@ -13,39 +13,39 @@ use rmq_operator_api::{Field, ListenerSpec, Problem, Reason, RocketMQCluster};
 use std::borrow::Cow;
 
 /// What the manifest asks for.
-pub(crate) fn desired(parts: Parts<'_>) -> Desired {
-    let keys = &parts.context.options.site.keys;
+pub(crate) fn desired(handle: ClusterHandle<'_>) -> Desired {
+    let keys = &handle.context.options.site.keys;
     let live = |class: Option<KeyClass>| class.map(|class| class == KeyClass::Live);
     let mut desired = Desired::of(
-        parts.cluster,
-        parts.build().names().name_server_addresses(),
+        handle.cluster,
+        handle.build().names().name_server_addresses(),
         &|key| config_keys::broker(key, live(keys.broker(key))),
         &|key| config_keys::name_server(key, live(keys.name_server(key))),
         &keys.live_defaults(),
-        &parts.build().live_replication(),
+        &handle.build().live_replication(),
     );
-    let status = parts.cluster.status.as_ref();
+    let status = handle.cluster.status.as_ref();
     if let Some(told) = status.and_then(|status| status.name_servers.as_ref()) {
         let mut defaults = keys.name_server_defaults();
         defaults.retain(|key, _| told.managed_keys.contains(key));
         desired.name_servers.managed_defaults = defaults;
     }
-    desired.operator_version = Some(parts.context.options.version.clone());
-    let formats = state_format::recorded(parts);
-    desired.unreadable_state = formats.and_then(|formats| formats.refusal(&parts.build().image()));
+    desired.operator_version = Some(handle.context.options.version.clone());
+    let formats = state_format::recorded(handle);
+    desired.unreadable_state = formats.and_then(|formats| formats.refusal(&handle.build().image()));
     desired
 }
 
 /// Fills in the parts of the desired state that depend on what runs.
-pub(super) fn complete(parts: Parts<'_>, observed: &Observed, desired: &mut Desired) {
+pub(super) fn complete(handle: ClusterHandle<'_>, observed: &Observed, desired: &mut Desired) {
     plan::finish_removals(observed, desired);
     if let Some(formats) = &observed.upkeep.unrecorded_formats {
-        desired.unreadable_state = formats.refusal(&parts.build().image());
+        desired.unreadable_state = formats.refusal(&handle.build().image());
     }
     if observed.archive.uploads.is_on() && !desired.faulty {
         let running = observed.groups.values().filter(|group| group.has_objects);
         let names: Vec<_> = running.map(|group| group.broker_name.clone()).collect();
-        match archive_keys::manifest(parts.cluster, &names) {
+        match archive_keys::manifest(handle.cluster, &names) {
             Ok(text) => desired.archive_manifest = Some(text),
             Err(error) => tracing::warn!(error, "cannot write the manifest for the archive"),
         }
@@ -58,7 +58,7 @@ pub(crate) fn with_controllers<'a>(
     cluster: &'a RocketMQCluster,
     context: &Context,
 ) -> (Cow<'a, RocketMQCluster>, i32) {
-    let set = Parts { context, cluster }.stateful_set(&Names::of(cluster).controller());
+    let set = ClusterHandle { context, cluster }.stateful_set(&Names::of(cluster).controller());
     let running = set.and_then(|set| set.spec.as_ref()?.replicas);
     // Stopped controllers have no pods; the status still knows how many there were.
     let told = cluster.status.as_ref().and_then(|s| s.controllers.as_ref());
@@ -90,11 +90,11 @@ pub(crate) fn problems(cluster: &RocketMQCluster, context: &Context) -> Vec<Prob
         site: &context.options.site,
     };
     problems.extend(too_few_node_ports(build));
-    problems.extend(layout::problem(Parts { context, cluster }));
+    problems.extend(layout::problem(ClusterHandle { context, cluster }));
     problems.extend(build.unmounted_folders());
     problems.extend(restore::problem(cluster));
-    problems.extend(migration::problem(Parts { context, cluster }));
-    let mut conflicts = security::problems(Parts { context, cluster });
+    problems.extend(migration::problem(ClusterHandle { context, cluster }));
+    let mut conflicts = security::problems(ClusterHandle { context, cluster });
     conflicts.retain(|conflict| !problems.contains(conflict));
     problems.extend(conflicts);
     let mut add = |field: Field, said: Result<(), String>| {

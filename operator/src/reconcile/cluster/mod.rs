@@ -15,7 +15,7 @@ pub(crate) mod security;
 pub(crate) mod stand_in;
 
 use crate::execute::{Execution, Executor, Failure};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::{restore, teams};
 use crate::model::{Desired, Observed, Step};
 use crate::observe;
@@ -55,31 +55,31 @@ impl Reconcile for RocketMQCluster {
         let (named, missing) = Box::pin(catalog::resolve(self, context)).await?;
         let named = restore::recorded(config_files::merged(&named), context);
         let (cluster, controllers) = with_controllers(&named, context);
-        let parts = Parts {
+        let handle = ClusterHandle {
             context,
             cluster: &cluster,
         };
         let mut problems = problems(&named, context);
         problems.extend(missing);
-        problems.extend(Box::pin(default_retention::problem(parts)).await);
-        problems.extend(Box::pin(archive_change::problem(parts)).await);
+        problems.extend(Box::pin(default_retention::problem(handle)).await);
+        problems.extend(Box::pin(archive_change::problem(handle)).await);
         // Boxed, like the calls below, to keep the future of a reconcile small.
-        let mut desired = Box::new(desired(parts));
+        let mut desired = Box::new(desired(handle));
         desired.controllers.target = controllers;
         desired.faulty = !problems.is_empty();
 
-        if desired.deletion_blocked && Box::pin(release_with_namespace(parts, &desired)).await? {
+        if desired.deletion_blocked && Box::pin(release_with_namespace(handle, &desired)).await? {
             return Ok(None);
         }
-        let Some(security) = Box::pin(security::reconcile(parts, &desired)).await? else {
+        let Some(security) = Box::pin(security::reconcile(handle, &desired)).await? else {
             return Ok(context.succeeded(self, Some(BUSY)));
         };
 
-        let observed = observe::everything(parts, &desired, security).await;
-        manifest::complete(parts, &observed, &mut desired);
+        let observed = observe::everything(handle, &desired, security).await;
+        manifest::complete(handle, &observed, &mut desired);
         let now = SystemClock.now();
         let mut plan = plan::plan(&observed, &desired, now);
-        let executor = Executor::new(parts, &desired, &observed);
+        let executor = Executor::new(handle, &desired, &observed);
         let execution = executor.run(&plan.steps).await;
         if execution.has_completed(&Step::RemoveFinalizer) {
             return Ok(None);
@@ -89,7 +89,7 @@ impl Reconcile for RocketMQCluster {
         plan.waits.splice(0..0, failed);
         // Only the status needs the usage, so a master that does not report it delays no step.
         let teams = match desired.grants() {
-            Some(_) => Box::pin(teams::statuses(parts)).await,
+            Some(_) => Box::pin(teams::statuses(handle)).await,
             None => Vec::new(),
         };
         let pass = Pass {
@@ -101,7 +101,7 @@ impl Reconcile for RocketMQCluster {
             teams: &teams,
             now,
         };
-        Box::pin(report::write(parts, &pass)).await?;
+        Box::pin(report::write(handle, &pass)).await?;
 
         if execution.failed_changes().next().is_some() {
             execution.into_api_result()?;
@@ -115,15 +115,15 @@ impl Reconcile for RocketMQCluster {
 /// Releases a protected cluster whose namespace is being deleted. This comes before all else, because whatever is
 /// wrong with the cluster must not block the namespace.
 async fn release_with_namespace(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     desired: &Desired,
 ) -> Result<bool, ReconcileError> {
-    if !observe::namespace_terminating(parts).await? {
+    if !observe::namespace_terminating(handle).await? {
         return Ok(false);
     }
     let mut observed = Observed::default();
     observed.cluster.namespace_terminating = true;
-    let executor = Executor::new(parts, desired, &observed);
+    let executor = Executor::new(handle, desired, &observed);
     let execution = executor.run(&[Step::RemoveFinalizer]).await;
     execution.into_api_result().map(|()| true)
 }

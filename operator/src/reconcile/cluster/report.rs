@@ -6,7 +6,7 @@
 use super::Pass;
 use crate::build::labels::Component;
 use crate::execute::events::publish;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::Step;
 use crate::runtime::context::ReconcileError;
 use crate::status::{self, Facts};
@@ -14,10 +14,13 @@ use rmq_operator_api::keys::LABEL_ROLE;
 use rmq_operator_api::{BrokerGroup, BrokerGroupStatus};
 
 /// Writes what a pass has seen.
-pub(crate) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), ReconcileError> {
-    let (context, cluster) = (parts.context, parts.cluster);
-    let selector = selector(parts);
-    let names = parts.build().names();
+pub(crate) async fn write(
+    handle: ClusterHandle<'_>,
+    pass: &Pass<'_>,
+) -> Result<(), ReconcileError> {
+    let (context, cluster) = (handle.context, handle.cluster);
+    let selector = selector(handle);
+    let names = handle.build().names();
     let proxy = cluster.spec.proxy.as_ref().map(|_| names.proxy_host());
     let facts = Facts {
         observed: pass.observed,
@@ -33,7 +36,7 @@ pub(crate) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), Recon
     let mut failure = None;
     let mut members = Vec::new();
     for index in pass.observed.groups.keys() {
-        let Some(group) = parts.group(*index) else {
+        let Some(group) = handle.group(*index) else {
             continue;
         };
         let before = group.status.as_ref();
@@ -44,7 +47,7 @@ pub(crate) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), Recon
             .plan
             .steps
             .contains(&Step::RemoveGroup { group: *index });
-        if !removed && let Err(error) = one_group(parts, &group, &after).await {
+        if !removed && let Err(error) = one_group(handle, &group, &after).await {
             failure.get_or_insert(error);
         }
         members.push(after);
@@ -58,33 +61,33 @@ pub(crate) async fn write(parts: Parts<'_>, pass: &Pass<'_>) -> Result<(), Recon
         .await?
     {
         for note in status::of_change(cluster.status.as_ref(), &after) {
-            publish(parts, &note).await;
+            publish(handle, &note).await;
         }
     }
     failure.map_or(Ok(()), Err)
 }
 
 async fn one_group(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     group: &BrokerGroup,
     after: &BrokerGroupStatus,
 ) -> Result<(), ReconcileError> {
     let (index, before) = (group.spec.index, group.status.as_ref());
     if before.is_some_and(|before| differs_in_lag_only(before, after))
-        && !parts.context.figures.are_due(group)
+        && !handle.context.figures.are_due(group)
     {
         return Ok(());
     }
-    if !parts.context.write_status(group, before, after).await? {
+    if !handle.context.write_status(group, before, after).await? {
         return Ok(());
     }
     let moved = before.is_some_and(|before| after.history.first() != before.history.first());
     if let (true, Some(record)) = (moved, after.history.first()) {
-        parts.context.metrics.failover(record.planned);
+        handle.context.metrics.failover(record.planned);
     }
     for note in status::of_group_change(index, before, after) {
-        parts.context.metrics.group_event(note.reason);
-        publish(parts, &note).await;
+        handle.context.metrics.group_event(note.reason);
+        publish(handle, &note).await;
     }
     Ok(())
 }
@@ -118,8 +121,8 @@ fn differs_in_lag_only(before: &BrokerGroupStatus, after: &BrokerGroupStatus) ->
 }
 
 /// Selects one pod of each group, because an autoscaler takes the number of pods for the number of groups.
-fn selector(parts: Parts<'_>) -> String {
-    let mut labels = parts.build().selector(Component::Broker, None);
+fn selector(handle: ClusterHandle<'_>) -> String {
+    let mut labels = handle.build().selector(Component::Broker, None);
     labels.insert(LABEL_ROLE.to_owned(), "master".to_owned());
     labels
         .iter()

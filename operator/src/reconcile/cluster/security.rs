@@ -6,7 +6,7 @@
 //! **Invariant:** templates are built only from a stage that is stored in the status.
 
 use crate::execute::Executor;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::servers::Servers;
 use crate::model::{Desired, Observed, Obstacle, SecuritySeen};
 use crate::observe::security::{add_accounts, add_handshakes, add_secrets, stages};
@@ -16,40 +16,40 @@ use rmq_operator_api::{LinkStage, Problem, internal_tls_conflicts};
 
 /// Returns none after storing a new stage, which ends this reconcile.
 pub(crate) async fn reconcile(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     desired: &Desired,
 ) -> Result<Option<SecuritySeen>, ReconcileError> {
     let mut observed = Box::<Observed>::default();
-    observed.security = stages(parts);
+    observed.security = stages(handle);
     if observed.security.manages_secrets(desired) {
-        reconcile_secrets(parts, desired, &mut observed).await;
-        Box::pin(add_handshakes(parts, &mut observed.security)).await;
-        add_accounts(parts, &mut observed.security);
+        reconcile_secrets(handle, desired, &mut observed).await;
+        Box::pin(add_handshakes(handle, &mut observed.security)).await;
+        add_accounts(handle, &mut observed.security);
     }
     let Some(step) = plan::security::stage(&observed.security, desired) else {
         return Ok(Some(observed.security));
     };
-    let execution = Executor::new(parts, desired, &observed).run(&[step]).await;
+    let execution = Executor::new(handle, desired, &observed).run(&[step]).await;
     execution.into_api_result().map(|()| None)
 }
 
-async fn reconcile_secrets(parts: Parts<'_>, desired: &Desired, observed: &mut Observed) {
-    add_secrets(parts, &mut observed.security).await;
+async fn reconcile_secrets(handle: ClusterHandle<'_>, desired: &Desired, observed: &mut Observed) {
+    add_secrets(handle, &mut observed.security).await;
     let Some(step) = plan::security::secrets(&observed.security, desired) else {
         return;
     };
-    let execution = Executor::new(parts, desired, observed).run(&[step]).await;
+    let execution = Executor::new(handle, desired, observed).run(&[step]).await;
     // No watch reports a Secret, so no other reconcile would follow from the write.
-    add_secrets(parts, &mut observed.security).await;
+    add_secrets(handle, &mut observed.security).await;
     if let Some(failure) = execution.failed_changes().next() {
         observed.security.obstacle = Some(Obstacle::Secret(failure.error.to_string()));
     }
 }
 
 /// The fields of a manifest that the TLS of its running servers rules out.
-pub(crate) fn problems(parts: Parts<'_>) -> Vec<Problem> {
-    let mut conflicts = internal_tls_conflicts(&parts.cluster.spec);
-    if parts.build().stage().links == LinkStage::Disabled || Servers::of(parts).is_new() {
+pub(crate) fn problems(handle: ClusterHandle<'_>) -> Vec<Problem> {
+    let mut conflicts = internal_tls_conflicts(&handle.cluster.spec);
+    if handle.build().stage().links == LinkStage::Disabled || Servers::of(handle).is_new() {
         conflicts.clear();
     }
     conflicts

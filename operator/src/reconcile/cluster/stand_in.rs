@@ -10,7 +10,7 @@
 use crate::apply::ApplyError;
 use crate::build::Kind;
 use crate::build::service::POD_NAME_LABEL;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::stand_in::{current, has_stand_ins};
 use crate::live::workloads::socket_text;
 use crate::plan::stand_in::{Loss, Member};
@@ -44,11 +44,11 @@ pub(crate) async fn run(context: Arc<Context>) {
         let mut known = std::mem::take(&mut clusters);
         for object in context.stores.clusters.state() {
             let Ok(cluster) = &object.0 else { continue };
-            let parts = Parts {
+            let handle = ClusterHandle {
                 context: &context,
                 cluster,
             };
-            if !has_stand_ins(parts) {
+            if !has_stand_ins(handle) {
                 continue;
             }
             let name = key(cluster);
@@ -58,7 +58,7 @@ pub(crate) async fn run(context: Arc<Context>) {
                 checks.spawn(async move {
                     if let Ok(cluster) = &object.0 {
                         let context = &context;
-                        check(Parts { context, cluster }, &mut losses).await;
+                        check(ClusterHandle { context, cluster }, &mut losses).await;
                     }
                     (name, losses)
                 });
@@ -73,14 +73,14 @@ pub(crate) async fn run(context: Arc<Context>) {
 pub(crate) async fn release_all(context: &Context) {
     for object in context.stores.clusters.state() {
         let Ok(cluster) = &object.0 else { continue };
-        let parts = Parts { context, cluster };
-        let build = parts.build();
+        let handle = ClusterHandle { context, cluster };
+        let build = handle.build();
         for index in 0..cluster.spec.brokers.groups {
-            for ordinal in 0..parts.members(index) {
+            for ordinal in 0..handle.members(index) {
                 let own = build.names().broker_pod(index, ordinal);
-                for service in movable_services(parts, index, ordinal) {
-                    if current(parts, &service).is_some()
-                        && let Err(error) = select(parts, &service, &own, None).await
+                for service in movable_services(handle, index, ordinal) {
+                    if current(handle, &service).is_some()
+                        && let Err(error) = select(handle, &service, &own, None).await
                     {
                         tracing::warn!(service, %error, "cannot give a Service back to its own pod");
                     }
@@ -91,8 +91,8 @@ pub(crate) async fn release_all(context: &Context) {
 }
 
 /// The Services of a member that can lead to another pod, one per listener.
-fn movable_services(parts: Parts<'_>, index: i32, ordinal: i32) -> Vec<String> {
-    let build = parts.build();
+fn movable_services(handle: ClusterHandle<'_>, index: i32, ordinal: i32) -> Vec<String> {
+    let build = handle.build();
     let additional = build.additional_listeners();
     let movable = additional.filter(|it| it.spec.kind != ListenerType::NodePort);
     let mut names = vec![build.client_service(index, ordinal)];
@@ -100,9 +100,9 @@ fn movable_services(parts: Parts<'_>, index: i32, ordinal: i32) -> Vec<String> {
     names
 }
 
-pub(crate) async fn check(parts: Parts<'_>, losses: &mut Losses) {
-    let (cluster, names) = (parts.cluster, parts.build().names());
-    let controllers = parts.controller_addresses();
+pub(crate) async fn check(handle: ClusterHandle<'_>, losses: &mut Losses) {
+    let (cluster, names) = (handle.cluster, handle.build().names());
+    let controllers = handle.controller_addresses();
     if controllers.is_empty() {
         return;
     }
@@ -110,13 +110,13 @@ pub(crate) async fn check(parts: Parts<'_>, losses: &mut Losses) {
     let groups: Vec<BrokerName> = (indexes.clone())
         .filter_map(|index| BrokerName::parse(&names.broker_name(index)).ok())
         .collect();
-    let admin = parts.identified_admin().await;
+    let admin = handle.identified_admin().await;
     let Ok(groups) = admin.controllers_at(&controllers).groups(&groups).await else {
         return;
     };
     for index in indexes {
         if let Some(info) = groups.get(&names.broker_name(index))
-            && let Err(error) = check_group(parts, index, info, losses).await
+            && let Err(error) = check_group(handle, index, info, losses).await
         {
             tracing::warn!(cluster = key(cluster), %error, "cannot change the pod that a broker's Service selects");
         }
@@ -124,25 +124,25 @@ pub(crate) async fn check(parts: Parts<'_>, losses: &mut Losses) {
 }
 
 async fn check_group(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     index: i32,
     info: &ReplicasInfo,
     losses: &mut Losses,
 ) -> Result<(), ApplyError> {
-    let (build, ordinals) = (parts.build(), 0..parts.members(index));
-    let services = |ordinal| movable_services(parts, index, ordinal);
+    let (build, ordinals) = (handle.build(), 0..handle.members(index));
+    let services = |ordinal| movable_services(handle, index, ordinal);
     let pod = |ordinal| build.names().broker_pod(index, ordinal);
     let listed = || (info.in_sync_replicas.iter()).chain(&info.not_in_sync_replicas);
     let is_plain = |ordinal| {
         services(ordinal)
             .iter()
-            .all(|name| current(parts, name).is_none())
+            .all(|name| current(handle, name).is_none())
     };
     if listed().all(|member| member.alive) && ordinals.clone().all(is_plain) {
         losses.retain(|(group, _), _| *group != index);
         return Ok(());
     }
-    let hosts = parts.facts(index).unwrap_or_default().addresses;
+    let hosts = handle.facts(index).unwrap_or_default().addresses;
     let ids_of = |ordinal| {
         let host = hosts.get(&pod(ordinal));
         let address = host.map(|host| socket_text(host, build.advertised_port(index, ordinal)));
@@ -159,16 +159,16 @@ async fn check_group(
             ordinal,
             silent: ids_of(ordinal).next().is_some() && !ids_of(ordinal).any(|id| id.alive),
             // A pause allows only what gives an address back to its own pod.
-            in_service: !parts.cluster.spec.operation.paused && is_in_service(parts, &pod(ordinal)),
+            in_service: !handle.cluster.is_paused() && is_in_service(handle, &pod(ordinal)),
         };
         let loss = losses.entry((index, ordinal)).or_default();
         let stand_in = loss.stand_in(member, master, SystemClock.now()).map(pod);
         for service in services(ordinal) {
             let stand_in = stand_in
                 .as_deref()
-                .filter(|_| !registers_pod(parts, &service, &pod(ordinal)));
-            if stand_in != current(parts, &service).as_deref() {
-                let selected = select(parts, &service, &pod(ordinal), stand_in).await;
+                .filter(|_| !registers_pod(handle, &service, &pod(ordinal)));
+            if stand_in != current(handle, &service).as_deref() {
+                let selected = select(handle, &service, &pod(ordinal), stand_in).await;
                 outcome = outcome.and(selected);
             }
         }
@@ -177,7 +177,7 @@ async fn check_group(
 }
 
 async fn select(
-    parts: Parts<'_>,
+    handle: ClusterHandle<'_>,
     service: &str,
     own: &str,
     stand_in: Option<&str>,
@@ -187,8 +187,8 @@ async fn select(
         "metadata": {"annotations": {ANNOTATION_STAND_IN: stand_in}},
         "spec": {"selector": {POD_NAME_LABEL: pod}},
     });
-    let writer = &parts.context.writer;
-    (writer.merge(parts.namespace(), Kind::Service, service, &patch)).await?;
+    let writer = &handle.context.writer;
+    (writer.merge(handle.namespace(), Kind::Service, service, &patch)).await?;
     tracing::info!(
         service,
         pod,
@@ -197,16 +197,16 @@ async fn select(
     Ok(())
 }
 
-fn is_in_service(parts: Parts<'_>, pod: &str) -> bool {
-    parts.pod(pod).is_ok_and(|pod| {
+fn is_in_service(handle: ClusterHandle<'_>, pod: &str) -> bool {
+    handle.pod(pod).is_ok_and(|pod| {
         pod.metadata.deletion_timestamp.is_none() && pod.labels().contains_key(LABEL_ROLE)
     })
 }
 
 /// Whether the Service's load balancer has the pod itself as its target, as a readiness gate shows. Registering
 /// a target takes longer than a stand-in lasts, and the member would have to be registered again afterwards.
-fn registers_pod(parts: Parts<'_>, service: &str, pod: &str) -> bool {
-    let (service, pod) = (parts.service(service), parts.pod(pod).ok());
+fn registers_pod(handle: ClusterHandle<'_>, service: &str, pod: &str) -> bool {
+    let (service, pod) = (handle.service(service), handle.pod(pod).ok());
     let kind = service.and_then(|service| service.spec.as_ref()?.type_.clone());
     let gates = pod.and_then(|pod| Some(pod.spec.as_ref()?.readiness_gates.as_ref()?.len()));
     kind.as_deref() == Some("LoadBalancer") && gates.is_some_and(|count| count > 0)

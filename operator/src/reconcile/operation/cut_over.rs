@@ -7,7 +7,7 @@ use super::Standing;
 use crate::build::labels::Component;
 use crate::build::migrate::record;
 use crate::live::addresses::broker_address;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::workloads::is_of;
 use crate::model::observed::{KEY_PERMISSION, PERMISSION_WRITE};
 use crate::model::units::sized;
@@ -28,10 +28,10 @@ pub(super) async fn work(
     context: &Context,
     cluster: &RocketMQCluster,
 ) -> Standing {
-    let (spec, parts) = (&operation.spec, Parts { context, cluster });
+    let (spec, handle) = (&operation.spec, ClusterHandle { context, cluster });
     let index = spec.group.unwrap_or_default();
     let name = cluster.spec.brokers.broker_name(index);
-    let (admin, members) = (parts.identified_admin().await, members(parts, index));
+    let (admin, members) = (handle.identified_admin().await, members(handle, index));
     let group = admin.group_migration(&name, &members, None).await;
     let status = match &group.report {
         Report::Given(status) => status,
@@ -60,7 +60,7 @@ pub(super) async fn work(
     let answer = if aborts {
         admin.abort_cut_over(&group).await
     } else {
-        if let Some(other) = earlier(operation, parts, &name) {
+        if let Some(other) = earlier(operation, handle, &name) {
             return Standing::Running(format!(
                 "waiting for {other}: groups cut over one at a time"
             ));
@@ -87,9 +87,9 @@ pub(super) async fn work(
 }
 
 /// Where the pods of a group listen.
-fn members(parts: Parts<'_>, index: i32) -> Vec<String> {
-    let (pods, label) = (&parts.context.stores.pods, index.to_string());
-    let mut pods = pods.of_cluster(parts.namespace(), &parts.cluster.name_any());
+fn members(handle: ClusterHandle<'_>, index: i32) -> Vec<String> {
+    let (pods, label) = (&handle.context.stores.pods, index.to_string());
+    let mut pods = pods.of_cluster(handle.namespace(), &handle.cluster.name_any());
     pods.retain(|pod| {
         is_of(pod, Component::Broker) && pod.labels().get(LABEL_GROUP) == Some(&label)
     });
@@ -130,17 +130,17 @@ fn is_called_off(operation: &Operation, context: &Context) -> bool {
 }
 
 /// What comes first: an older operation, or a cut-over that was begun without one.
-fn earlier(operation: &Operation, parts: Parts<'_>, name: &str) -> Option<String> {
+fn earlier(operation: &Operation, handle: ClusterHandle<'_>, name: &str) -> Option<String> {
     let age = |it: &Operation| (it.creation_timestamp(), it.name_any());
     let is_open = |it: &Operation| it.status.as_ref().is_none_or(|it| it.finished_at.is_none());
-    let all = others(operation, parts.context, OperationType::CutOver);
+    let all = others(operation, handle.context, OperationType::CutOver);
     let older = all
         .iter()
         .filter(|it| is_open(it) && age(it) < age(operation));
     if let Some(first) = older.min_by_key(|it| age(it)) {
         return Some(format!("Operation {}", first.name_any()));
     }
-    let mut groups = record(parts.cluster)?.groups.iter();
+    let mut groups = record(handle.cluster)?.groups.iter();
     let busy = groups.find(|it| it.name != name && it.phase.is_cutting_over())?;
     Some(busy.name.clone())
 }

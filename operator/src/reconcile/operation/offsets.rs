@@ -5,7 +5,7 @@
 
 use super::Standing;
 use crate::live::masters;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::resources::brokers::Master;
 use crate::runtime::context::Context;
 use rmq_admin::ResetTo;
@@ -27,7 +27,7 @@ pub(super) async fn work(
         let text = "spec.consumerGroup, spec.topic or spec.to is missing or invalid".to_owned();
         return Standing::Failed(ConditionReason::InvalidSpec, text);
     };
-    let admin = Parts { context, cluster }.identified_admin().await;
+    let admin = ClusterHandle { context, cluster }.identified_admin().await;
     let mut applied = status.applied;
     let (mut failed, mut unknown) = (Vec::new(), None);
     for Master {

@@ -6,7 +6,7 @@
 use super::{Standing, annotate};
 use crate::build::Kind;
 use crate::build::archive::restore_record;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::restore::{asked_promotion, promotion_request};
 use crate::observe::archive::restores;
 use crate::runtime::context::{Context, ReconcileError};
@@ -48,8 +48,8 @@ pub(super) async fn work(
         let text = format!("{name} is paused: resume it first");
         return Ok(Standing::Failed(ConditionReason::ClusterPaused, text));
     }
-    let parts = Parts { context, cluster };
-    let (view, missing) = restores(parts).await;
+    let handle = ClusterHandle { context, cluster };
+    let (view, missing) = restores(handle).await;
     let stored = record.source_written_at.as_ref();
     let written = (view.source_written_at()).or(stored.map(|time| time.0.as_millisecond()));
     let age = newest_object(written, started);
@@ -60,7 +60,7 @@ pub(super) async fn work(
     let word = (ANNOTATION_PROMOTE_STANDBY, Some(request.as_str()));
     annotate(
         context,
-        parts.namespace(),
+        handle.namespace(),
         (Kind::RocketMQCluster, name),
         word,
     )

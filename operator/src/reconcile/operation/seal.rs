@@ -6,7 +6,7 @@
 use super::Standing;
 use crate::build::archive::restore_record;
 use crate::live::masters::{masters, masters_that_go};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::resources::brokers::Master;
 use crate::runtime::context::Context;
 use crate::status::by_group;
@@ -33,7 +33,7 @@ pub(super) async fn work(
         let text = format!("{name} is a standby or is being restored: name its source instead");
         return Standing::Failed(ConditionReason::InvalidSpec, text);
     }
-    let admin = Parts { context, cluster }.identified_admin().await;
+    let admin = ClusterHandle { context, cluster }.identified_admin().await;
     let mut all = masters(context, cluster);
     all.extend(masters_that_go(context, cluster));
     let status = operation.status.as_ref();

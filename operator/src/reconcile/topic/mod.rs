@@ -68,7 +68,7 @@ impl BrokerResource for Topic {
             // Producers need somewhere to send before a group is closed.
             let has_open_home = homes
                 .iter()
-                .filter_map(|home| target.parts().group(home.index)?.status)
+                .filter_map(|home| target.handle().group(home.index)?.status)
                 .any(|status| status.writable);
             let may_close = has_open_home && outcome.verdict().0;
             details.shrinking =

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::live::addresses::broker_address;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::Component;
 use crate::runtime::backoff::CONFLICT;
 
@@ -13,8 +13,8 @@ async fn apply(world: &mut World) {
         let context = &context(client, world);
         let cluster = &context.stores.cluster("mq", "shop").unwrap();
         let look = Box::pin(async {
-            let parts = Parts { context, cluster };
-            parts.apply(Component::Group(0), false).await.unwrap();
+            let handle = ClusterHandle { context, cluster };
+            handle.apply(Component::Group(0), false).await.unwrap();
         });
         serve_all(world, server, usize::MAX, look).await;
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::execute::Execution;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::{Answer, BrokerSeen, Observed, PodSeen};
 use crate::observe::backlog::steady;
 use crate::plan::Plan;
@@ -59,7 +59,7 @@ async fn what_a_drain_has_left_is_told_at_a_pace_and_that_nothing_is_at_once() {
         let mut observed = Observed::default();
         observed.groups.entry(0).or_default().backlog =
             Some(Answer::Known(crate::plan::tests::unread(remaining)));
-        steady(Parts { context, cluster }, &mut observed);
+        steady(ClusterHandle { context, cluster }, &mut observed);
         let backlog = observed.groups[&0].backlog.as_ref().unwrap();
         backlog.known().unwrap().remaining
     };
@@ -100,9 +100,9 @@ async fn the_lag_of_a_replica_is_written_at_a_pace_and_any_other_change_at_once(
     let mut shown = async |mebibytes: i64, restarts: i32| {
         context.stores = stores(&world);
         let (context, cluster) = (&context, &context.stores.cluster("mq", "shop").unwrap());
-        let parts = Parts { context, cluster };
+        let handle = ClusterHandle { context, cluster };
         let pass = Pass {
-            desired: &desired(parts),
+            desired: &desired(handle),
             observed: &lagging(mebibytes << 20, restarts),
             plan: &Plan::default(),
             execution: &Execution::default(),
@@ -110,7 +110,7 @@ async fn the_lag_of_a_replica_is_written_at_a_pace_and_any_other_change_at_once(
             teams: &[],
             now: rmq_types::Timestamp::default(),
         };
-        let write = Box::pin(async { report::write(parts, &pass).await.unwrap() });
+        let write = Box::pin(async { report::write(handle, &pass).await.unwrap() });
         serve_on(&mut world, &mut server, usize::MAX, write).await;
         world.objects[&at]["status"]["summary"]["lag"].clone()
     };

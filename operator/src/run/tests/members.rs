@@ -1,17 +1,17 @@
 //! Groups whose disks are older than what Kubernetes knows of them.
 
 use super::*;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 
 /// Members that the set of the first group would have.
 fn members(client: &Client, world: &World) -> i32 {
     let context = context(client.clone(), world);
     let cluster = context.stores.cluster("mq", "shop").unwrap();
-    let parts = Parts {
+    let handle = ClusterHandle {
         context: &context,
         cluster: &cluster,
     };
-    parts.members(0)
+    handle.members(0)
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! What autoscalers, network plugins and volume provisioners make of a cluster's pods.
 
 use super::*;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::LostNode;
 use crate::observe;
 
@@ -102,7 +102,7 @@ async fn lost_node(affinity: Option<(&str, &str)>) -> Option<String> {
     let (context, cluster) = (&context, &context.stores.cluster("mq", "shop").unwrap());
     let mut lost: Option<LostNode> = None;
     let look = Box::pin(async {
-        let observed = Box::pin(observe::cluster(Parts { context, cluster })).await;
+        let observed = Box::pin(observe::cluster(ClusterHandle { context, cluster })).await;
         lost.clone_from(&observed.groups[&0].pods[0].lost_node);
     });
     serve_all(&mut world, server, usize::MAX, look).await;

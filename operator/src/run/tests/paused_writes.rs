@@ -21,7 +21,6 @@ const READS: &[i32] = &[
     code::GET_NAMESRV_CONFIG,
     header::GET_ARCHIVE_STATUS,
     header::GET_HOLDINGS,
-    header::GET_ROSTER,
 ];
 
 /// Something that makes the operator write, unless the cluster is paused.

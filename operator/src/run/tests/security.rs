@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::build::{Build, GroupFacts};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::secret::now;
 use crate::model::{Component, Obstacle, SecuritySeen};
 use crate::reconcile::cluster::manifest::desired;
@@ -97,11 +97,11 @@ impl Rig {
             let (client, server) = mock::pair();
             let context = &context(client, &self.world);
             let cluster = &context.stores.cluster("mq", "shop").unwrap();
-            let (parts, mut seen) = (Parts { context, cluster }, None);
+            let (handle, mut seen) = (ClusterHandle { context, cluster }, None);
             let work = Box::pin(async {
-                seen = reconcile(parts, &desired(parts)).await.unwrap();
+                seen = reconcile(handle, &desired(handle)).await.unwrap();
                 if seen.is_some() {
-                    parts.apply(Component::NameServers, false).await.unwrap();
+                    handle.apply(Component::NameServers, false).await.unwrap();
                 }
             });
             let writes = serve_all(&mut self.world, server, usize::MAX, work).await;

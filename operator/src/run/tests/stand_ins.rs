@@ -3,7 +3,7 @@
 use super::brokers::{Reply, listen};
 use super::*;
 use crate::build::service::POD_NAME_LABEL;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::reconcile::cluster::stand_in::{Losses, check, release_all};
 use rmq_operator_api::keys::LABEL_ROLE;
 use rmq_protocol::remoting::{Command, request_code as code};
@@ -94,11 +94,11 @@ impl Scene {
         let (client, server) = mock::pair();
         let context = context(client, &self.world);
         let cluster = context.stores.cluster("mq", "shop").unwrap();
-        let parts = Parts {
+        let handle = ClusterHandle {
             context: &context,
             cluster: &cluster,
         };
-        let checked = Box::pin(check(parts, &mut self.losses));
+        let checked = Box::pin(check(handle, &mut self.losses));
         let writes = serve_all(&mut self.world, server, usize::MAX, checked).await;
         // The server of these tests keeps a null where Kubernetes removes the key.
         let service = self
@@ -125,11 +125,13 @@ async fn the_service_of_a_lost_member_selects_the_master_until_the_member_return
 
 #[tokio::test]
 async fn a_paused_cluster_gets_no_stand_in_and_gives_up_the_one_it_has() {
-    let mut scene = Scene::new().await;
-    scene.check(false).await;
-    scene.world.edit(&json!({"operation": {"paused": true}}));
-    assert_eq!((scene.check(false).await, scene.selected()), (1, LOST));
-    assert_eq!((scene.check(false).await, scene.selected()), (0, LOST));
+    for by_field in [true, false] {
+        let mut scene = Scene::new().await;
+        scene.check(false).await;
+        paused::pause(&mut scene.world, by_field, true);
+        assert_eq!((scene.check(false).await, scene.selected()), (1, LOST));
+        assert_eq!((scene.check(false).await, scene.selected()), (0, LOST));
+    }
 }
 
 #[tokio::test]

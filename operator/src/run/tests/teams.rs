@@ -4,7 +4,7 @@ use super::api_server::ApiServer;
 use super::team_cluster::{self, CLUSTER, Master, at, declare};
 use super::*;
 use crate::execute::Executor;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::live::owners;
 use crate::live::teams::statuses;
 use crate::model::{Observed, Step};
@@ -118,19 +118,19 @@ impl Rig {
         let mut context = self.operator();
         context.options = Arc::new(watching());
         let cluster = Box::new(context.stores.cluster("mq", "shop").unwrap());
-        let parts = Parts {
+        let handle = ClusterHandle {
             context: &context,
             cluster: &cluster,
         };
-        let desired = Box::new(desired(parts));
+        let desired = Box::new(desired(handle));
         let mut observed = Box::<Observed>::default();
         observed.fresh = true;
-        observed.upkeep = Box::pin(observe::upkeep::read(parts, &observed, &desired)).await;
+        observed.upkeep = Box::pin(observe::upkeep::read(handle, &observed, &desired)).await;
         // The other steps would find that this cluster is not real.
         let mut steps = plan(&observed, &desired, Timestamp::default()).steps;
         steps.retain(Step::is_upkeep);
-        let execution = Executor::new(parts, &desired, &observed).run(&steps).await;
-        let granted = statuses(parts).await;
+        let execution = Executor::new(handle, &desired, &observed).run(&steps).await;
+        let granted = statuses(handle).await;
         let why_undone = |upkeep| execution.why_undone(upkeep);
         let status = status::upkeep::teams(&observed, &desired, &granted, why_undone);
         self.server
@@ -196,7 +196,7 @@ async fn the_status_shows_use_and_an_unwatched_namespace_and_comes_to_rest() {
     let context = &*rig.operator();
     let cluster = &context.stores.cluster("mq", "shop").unwrap();
     assert_eq!(
-        owners::collect(Parts { context, cluster }).users["a-x"],
+        owners::collect(ClusterHandle { context, cluster }).users["a-x"],
         "a2/a-x"
     );
 }

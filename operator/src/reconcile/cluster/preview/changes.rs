@@ -5,7 +5,7 @@
 
 use crate::apply::difference;
 use crate::build::{Kind, Object};
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use kube::ResourceExt as _;
 use rmq_operator_api::keys::ANNOTATION_APPLIED_HASH;
 use serde_json::Value;
@@ -25,12 +25,16 @@ pub(super) fn find<'a>(objects: &'a [Object], kind: Kind, name: &str) -> Option<
 }
 
 /// What is there in the place of `object`.
-pub(super) fn live(parts: Parts<'_>, object: &Object, before: Option<&Object>) -> Option<Value> {
+pub(super) fn live(
+    handle: ClusterHandle<'_>,
+    object: &Object,
+    before: Option<&Object>,
+) -> Option<Value> {
     if !is_listed(object.kind) {
         return before.map(|before| before.value.clone());
     }
-    let stores = &parts.context.stores;
-    stores.live(object.kind, parts.namespace(), &object.name)
+    let stores = &handle.context.stores;
+    stores.live(object.kind, handle.namespace(), &object.name)
 }
 
 /// The first field below the pointer `part` that would be written or taken out.
@@ -78,10 +82,14 @@ fn dropped(before: &Value, wanted: &Value, live: &Value) -> Option<String> {
 }
 
 /// Objects of the cluster, and of groups that stay, which are not `wanted`.
-pub(super) fn deleted(parts: Parts<'_>, wanted: &[Object], earlier: &[Object]) -> Vec<String> {
-    let groups = (0..parts.cluster.spec.brokers.groups).filter_map(|at| parts.group(at)?.uid());
-    let owners: Vec<String> = groups.chain(parts.cluster.uid()).collect();
-    let (stores, cluster) = (&parts.context.stores, parts.cluster.name_any());
+pub(super) fn deleted(
+    handle: ClusterHandle<'_>,
+    wanted: &[Object],
+    earlier: &[Object],
+) -> Vec<String> {
+    let groups = (0..handle.cluster.spec.brokers.groups).filter_map(|at| handle.group(at)?.uid());
+    let owners: Vec<String> = groups.chain(handle.cluster.uid()).collect();
+    let (stores, cluster) = (&handle.context.stores, handle.cluster.name_any());
     let unlisted = earlier.iter().filter(|object| !is_listed(object.kind));
     let mut there: Vec<_> = unlisted
         .map(|object| (object.kind, object.name.clone()))
@@ -90,7 +98,7 @@ pub(super) fn deleted(parts: Parts<'_>, wanted: &[Object], earlier: &[Object]) -
         .into_iter()
         .filter(|kind| *kind != Kind::BrokerGroup)
     {
-        let mut found = stores.of_cluster(kind, parts.namespace(), &cluster);
+        let mut found = stores.of_cluster(kind, handle.namespace(), &cluster);
         found.retain(|one| !one.deleting && one.owner.iter().any(|uid| owners.contains(uid)));
         there.extend(found.into_iter().map(|one| (kind, one.name)));
     }

@@ -11,7 +11,7 @@ use super::manifest::{desired, problems, with_controllers};
 use crate::build::owners::OwnersFile;
 use crate::build::{GroupFacts, Kind, Object, network};
 use crate::live::declared::in_force;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::{self, Observed, PodSeen};
 use crate::observe::security::stages;
 use crate::resources::topic::order;
@@ -119,7 +119,7 @@ pub async fn preview(
     let (cluster, missing) = resolved(&cluster, &context).await;
     let mut found = problems(&cluster, &context);
     found.extend(missing);
-    found.extend(super::default_retention::problem_offline(Parts {
+    found.extend(super::default_retention::problem_offline(ClusterHandle {
         context: &context,
         cluster: &cluster,
     }));
@@ -130,11 +130,11 @@ pub async fn preview(
             ..Preview::default()
         });
     }
-    let parts = Parts {
+    let handle = ClusterHandle {
         context: &context,
         cluster: &secured(settled(cluster, &context), &context),
     };
-    if let Some(why) = held(parts) {
+    if let Some(why) = held(handle) {
         return Ok(Preview {
             held: Some(why),
             ..Preview::default()
@@ -144,8 +144,8 @@ pub async fn preview(
         Some(old) => Some(settled(resolved(&old, &context).await.0, &context)),
         None => None,
     };
-    let mut preview = look(parts, old.as_ref());
-    Box::pin(moves::add(parts, &mut preview)).await;
+    let mut preview = look(handle, old.as_ref());
+    Box::pin(moves::add(handle, &mut preview)).await;
     Ok(preview)
 }
 
@@ -198,7 +198,7 @@ fn settled(cluster: RocketMQCluster, context: &Context) -> RocketMQCluster {
 
 /// The cluster as it is after the last of its security rollouts.
 fn secured(mut cluster: RocketMQCluster, context: &Context) -> RocketMQCluster {
-    let seen = stages(Parts {
+    let seen = stages(ClusterHandle {
         context,
         cluster: &cluster,
     });
@@ -208,9 +208,9 @@ fn secured(mut cluster: RocketMQCluster, context: &Context) -> RocketMQCluster {
 }
 
 /// Why the operator does nothing of the manifest, by what is known of the brokers' pods.
-fn held(parts: Parts<'_>) -> Option<String> {
-    let (stores, namespace) = (&parts.context.stores, parts.namespace());
-    let name = parts.cluster.name_any();
+fn held(handle: ClusterHandle<'_>) -> Option<String> {
+    let (stores, namespace) = (&handle.context.stores, handle.namespace());
+    let name = handle.cluster.name_any();
     let mut observed = Observed::default();
     for group in stores.groups.of_cluster(namespace, &name) {
         if let Ok(group) = &group.0 {
@@ -225,7 +225,7 @@ fn held(parts: Parts<'_>) -> Option<String> {
             seen.pods.push(PodSeen::of(&pod, &[], Timestamp::default()));
         }
     }
-    model::held(&observed, &desired(parts))
+    model::held(&observed, &desired(handle))
 }
 
 /// The image of a pod that runs, without its tag: where the operator takes images from.
@@ -247,18 +247,20 @@ fn repository(stores: &Stores, namespace: &str, name: &str) -> Option<String> {
     )
 }
 
-fn look(parts: Parts<'_>, old: Option<&RocketMQCluster>) -> Preview {
-    let wanted = objects(parts);
-    let earlier = old.map_or_else(Vec::new, |cluster| objects(Parts { cluster, ..parts }));
+fn look(handle: ClusterHandle<'_>, old: Option<&RocketMQCluster>) -> Preview {
+    let wanted = objects(handle);
+    let earlier = old.map_or_else(Vec::new, |cluster| {
+        objects(ClusterHandle { cluster, ..handle })
+    });
     let mut preview = Preview {
         omits_teams: old.is_some_and(|it| !it.spec.teams.is_empty()),
-        deleted: changes::deleted(parts, &wanted, &earlier),
+        deleted: changes::deleted(handle, &wanted, &earlier),
         ..Preview::default()
     };
     let mut rolled = Vec::new();
     for object in &wanted {
         let before = changes::find(&earlier, object.kind, &object.name);
-        let live = changes::live(parts, object, before);
+        let live = changes::live(handle, object, before);
         let changed = |part| changes::field(object, before, live.as_ref()?, part);
         // The console's file names the teams' objects too, so it would always seem to change.
         let field =
@@ -274,17 +276,17 @@ fn look(parts: Parts<'_>, old: Option<&RocketMQCluster>) -> Preview {
             field,
         });
     }
-    preview.restarts = rolled.iter().flat_map(|set| pods_of(parts, set)).collect();
+    preview.restarts = rolled.iter().flat_map(|set| pods_of(handle, set)).collect();
     if let Some(old) = old {
-        preview.live = live_keys(parts, old);
-        let names = parts.build().names();
-        let gone = parts.cluster.spec.brokers.groups..old.spec.brokers.groups;
+        preview.live = live_keys(handle, old);
+        let names = handle.build().names();
+        let gone = handle.cluster.spec.brokers.groups..old.spec.brokers.groups;
         preview.removed = gone.map(|index| names.broker_name(index)).collect();
-        let abandoned = super::archive_change::abandoned(parts).into_iter();
+        let abandoned = super::archive_change::abandoned(handle).into_iter();
         let named = abandoned.map(|(index, url)| (names.broker_name(index), url));
         preview.abandoned_archives = named.collect();
-        let is_scaled = parts.cluster.spec.brokers.groups != old.spec.brokers.groups;
-        for topic in in_force::<Topic>(parts, |_| is_scaled) {
+        let is_scaled = handle.cluster.spec.brokers.groups != old.spec.brokers.groups;
+        for topic in in_force::<Topic>(handle, |_| is_scaled) {
             if let Some(note) = order::advice(&topic, &preview.removed) {
                 preview.order.push(format!("{}: {note}", topic.name_any()));
             }
@@ -294,26 +296,26 @@ fn look(parts: Parts<'_>, old: Option<&RocketMQCluster>) -> Preview {
 }
 
 /// Every object of the manifest, with what is known of addresses.
-fn objects(parts: Parts<'_>) -> Vec<Object> {
-    let build = parts.build();
+fn objects(handle: ClusterHandle<'_>) -> Vec<Object> {
+    let build = handle.build();
     let nobody = || OwnerReference::default();
-    let owner = parts
+    let owner = handle
         .cluster
         .controller_owner_ref(&())
         .unwrap_or_else(nobody);
-    let mut objects = build.shared_objects(&owner, &crate::live::addresses::broker_ports(parts));
-    objects.extend(parts.console_objects(&owner));
-    objects.extend(build.address_map(&owner, || crate::live::address_map::text(parts)));
+    let mut objects = build.shared_objects(&owner, &crate::live::addresses::broker_ports(handle));
+    objects.extend(handle.console_objects(&owner));
+    objects.extend(build.address_map(&owner, || crate::live::address_map::text(handle)));
     objects.extend(build.name_server_objects(&owner));
     objects.extend(build.controller_objects(&owner));
-    for index in 0..parts.cluster.spec.brokers.groups {
-        let group = parts.group(index);
+    for index in 0..handle.cluster.spec.brokers.groups {
+        let group = handle.group(index);
         let owner = group.and_then(|group| group.controller_owner_ref(&()));
         let owner = owner.unwrap_or_else(nobody);
         objects.push(build.broker_group(index, false, &owner));
         objects.extend(build.group_services(index, build.members(), &owner));
-        let mut facts = parts.facts(index).unwrap_or_else(|_| GroupFacts {
-            members: Some(parts.members(index)),
+        let mut facts = handle.facts(index).unwrap_or_else(|_| GroupFacts {
+            members: Some(handle.members(index)),
             ..GroupFacts::default()
         });
         // The set as it is in the end, made anew for other volumes.
@@ -325,9 +327,9 @@ fn objects(parts: Parts<'_>) -> Vec<Object> {
 }
 
 /// Pods of a set in the order of a roll: the master last.
-fn pods_of(parts: Parts<'_>, set: &str) -> Vec<String> {
-    let (namespace, name) = (parts.namespace(), parts.cluster.name_any());
-    let stores = &parts.context.stores;
+fn pods_of(handle: ClusterHandle<'_>, set: &str) -> Vec<String> {
+    let (namespace, name) = (handle.namespace(), handle.cluster.name_any());
+    let stores = &handle.context.stores;
     let mut pods: Vec<String> = stores
         .pods
         .of_cluster(namespace, &name)
@@ -348,12 +350,12 @@ fn pods_of(parts: Parts<'_>, set: &str) -> Vec<String> {
 }
 
 /// Keys that running brokers would be told, by broker name.
-fn live_keys(parts: Parts<'_>, old: &RocketMQCluster) -> BTreeMap<String, Vec<String>> {
-    let before = desired(Parts {
+fn live_keys(handle: ClusterHandle<'_>, old: &RocketMQCluster) -> BTreeMap<String, Vec<String>> {
+    let before = desired(ClusterHandle {
         cluster: old,
-        ..parts
+        ..handle
     });
-    let after = desired(parts);
+    let after = desired(handle);
     let mut told = BTreeMap::new();
     for (index, group) in &after.groups {
         let Some(was) = before.groups.get(index) else {

@@ -3,7 +3,7 @@
 //! **Invariant:** the operator's own rules decide, with the lengths of the logs that the statuses report.
 
 use super::Preview;
-use crate::live::objects::Parts;
+use crate::live::objects::ClusterHandle;
 use crate::model::units::sized;
 use crate::model::{Component, Servers, SyncStateSeen};
 use crate::observe;
@@ -11,9 +11,9 @@ use crate::plan::moves;
 use crate::reconcile::cluster::manifest::desired;
 use crate::spec::ha_keys;
 
-pub(super) async fn add(parts: Parts<'_>, preview: &mut Preview) {
-    let mut observed = Box::pin(observe::volumes(parts)).await;
-    let desired = desired(parts);
+pub(super) async fn add(handle: ClusterHandle<'_>, preview: &mut Preview) {
+    let mut observed = Box::pin(observe::volumes(handle)).await;
+    let desired = desired(handle);
     for component in [Component::NameServers, Component::Controllers] {
         let Some(servers) = Servers::of(&observed, &desired, component) else {
             continue;
@@ -27,8 +27,8 @@ pub(super) async fn add(parts: Parts<'_>, preview: &mut Preview) {
     }
     for (index, wanted) in &desired.groups {
         let seen = observed.groups.entry(*index).or_default();
-        seen.sync = (ha_keys::controllers(&parts.cluster.spec) > 0).then(SyncStateSeen::default);
-        let status = parts.group(*index).and_then(|group| group.status);
+        seen.sync = (ha_keys::controllers(&handle.cluster.spec) > 0).then(SyncStateSeen::default);
+        let status = handle.group(*index).and_then(|group| group.status);
         let members = status.unwrap_or_default().members.into_iter();
         let bytes = members.filter_map(|member| Some(member.log?.bytes())).max();
         let due = seen.members_to_move(wanted).len();

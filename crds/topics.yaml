@@ -56,7 +56,7 @@ spec:
               allowPause:
                 description: |-
                   Lets every change of the fixed list refuse remoting producers for up to 35 s. Otherwise each
-                  such change waits for the annotation `rocketmq.rs/allow-pause`.
+                  such change waits for `kubectl rmq confirm`.
                 nullable: true
                 type: boolean
               cluster:
@@ -102,8 +102,8 @@ spec:
               liteTopicExpiry:
                 description: |-
                   With `type: Lite`: how long after its last message a lite topic is deleted, consumed or not.
-                  Whole minutes from `1m` to `30d`. Shortening it waits for the annotation
-                  `rocketmq.rs/allow-lite-topic-expiry`. If omitted, lite topics do not expire.
+                  Whole minutes from `1m` to `30d`. Shortening it waits for
+                  `kubectl rmq confirm`. If omitted, lite topics do not expire.
                 maxLength: 24
                 nullable: true
                 pattern: ^([0-9]{1,5}d|([0-9]{1,5}d)?([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4})$
@@ -171,7 +171,7 @@ spec:
                 description: |-
                   How long messages can be read, such as `36h` or `400d`. More than the log's retention needs
                   `archive` on the cluster; less hides messages and frees no space on the volumes. Shortening it
-                  waits for the annotation `rocketmq.rs/allow-retention`. If omitted, the cluster's default applies.
+                  waits for `kubectl rmq confirm`. If omitted, the cluster's default applies.
                 maxLength: 24
                 nullable: true
                 pattern: ^([0-9]{1,5}d|([0-9]{1,5}d)?([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4})$
@@ -286,6 +286,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              confirmationRound:
+                description: >-
+                  Rises when confirmed changes are complete, so that their tokens cannot be used
+                  again.
+                format: int64
+                nullable: true
+                type: integer
               leaving:
                 description: >-
                   Broker groups that still host the topic although `spec.groups` does not list
@@ -368,6 +375,29 @@ spec:
                     format: int64
                     type: integer
                 type: object
+              pendingConfirmations:
+                description: >-
+                  Changes that wait for a confirmation. `kubectl rmq confirm` lists and approves
+                  them.
+                items:
+                  description: A change that waits for a confirmation.
+                  properties:
+                    change:
+                      default: ""
+                      description: What the operator would do.
+                      type: string
+                    loss:
+                      default: ""
+                      description: What would be lost or put at risk.
+                      type: string
+                    token:
+                      default: ""
+                      description: |-
+                        Add this to the object's annotation `rocketmq.rs/confirm` to approve the change. It approves
+                        nothing else, and expires with the next edit of the spec.
+                      type: string
+                  type: object
+                type: array
               shrinking:
                 description: >-
                   Broker groups that keep more than `spec.readQueues` queues readable until those

@@ -316,6 +316,29 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              pendingConfirmations:
+                description: >-
+                  Changes that wait for a confirmation. `kubectl rmq confirm` lists and approves
+                  them.
+                items:
+                  description: A change that waits for a confirmation.
+                  properties:
+                    change:
+                      default: ""
+                      description: What the operator would do.
+                      type: string
+                    loss:
+                      default: ""
+                      description: What would be lost or put at risk.
+                      type: string
+                    token:
+                      default: ""
+                      description: |-
+                        Add this to the object's annotation `rocketmq.rs/confirm` to approve the change. It approves
+                        nothing else, and expires with the next edit of the spec.
+                      type: string
+                  type: object
+                type: array
               previousPasswordExpiresAt:
                 description: When the previous password stops working. Absent if only one password is valid.
                 format: date-time

@@ -268,6 +268,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              confirmationRound:
+                description: >-
+                  Rises when confirmed changes are complete, so that their tokens cannot be used
+                  again.
+                format: int64
+                nullable: true
+                type: integer
               deadLetters:
                 description: |-
                   What the brokers hold of the dead letters. Present with `deadLetterRetention`, if every broker
@@ -319,6 +326,29 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              pendingConfirmations:
+                description: >-
+                  Changes that wait for a confirmation. `kubectl rmq confirm` lists and approves
+                  them.
+                items:
+                  description: A change that waits for a confirmation.
+                  properties:
+                    change:
+                      default: ""
+                      description: What the operator would do.
+                      type: string
+                    loss:
+                      default: ""
+                      description: What would be lost or put at risk.
+                      type: string
+                    token:
+                      default: ""
+                      description: |-
+                        Add this to the object's annotation `rocketmq.rs/confirm` to approve the change. It approves
+                        nothing else, and expires with the next edit of the spec.
+                      type: string
+                  type: object
+                type: array
               summary:
                 default: ""
                 description: Number of up-to-date broker groups out of all, such as `2/2`.

@@ -146,7 +146,7 @@ spec:
                     description: |-
                       How long topics without a `retention` of their own keep their messages, such as `90d`. If
                       omitted, as long as the log (`fileReservedTime`). A change restarts no pod; shortening it
-                      waits for the annotation `rocketmq.rs/allow-retention`.
+                      waits for `kubectl rmq confirm`.
                     maxLength: 24
                     nullable: true
                     pattern: ^([0-9]{1,5}d|([0-9]{1,5}d)?([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4})$
@@ -8015,9 +8015,11 @@ spec:
                   policy:
                     default: WaitConsumed
                     description: |-
-                      What to wait for. `WaitConsumed`: every consumer group has consumed every message, including
+                      What a removed broker group waits for. Moved topics and removed queues always wait as with
+                      `WaitConsumed`. `WaitConsumed`: every consumer group has consumed every message, including
                       delayed and retried ones, and the rest is in `giveUp`. `WaitRetention`: every message is older
-                      than its retention. `Force`: nothing, so unconsumed messages are not delivered.
+                      than its retention, and no delayed message, timer or transaction is pending. `Force`: only for
+                      topics with `keepOrder` to leave the group, so unconsumed messages are not delivered.
                     enum:
                     - WaitConsumed
                     - WaitRetention
@@ -8554,6 +8556,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              confirmationRound:
+                description: >-
+                  Rises when confirmed changes are complete, so that their tokens cannot be used
+                  again.
+                format: int64
+                nullable: true
+                type: integer
               controllers:
                 description: Status of the controllers. Absent if there are none.
                 nullable: true
@@ -8669,6 +8678,13 @@ spec:
                   groups.
                 format: int64
                 type: integer
+              givenUpArchives:
+                description: >-
+                  URLs of the archives that a token has given up, until all brokers run without
+                  them.
+                items:
+                  type: string
+                type: array
               groups:
                 description: Numbers of desired, ready, readable and writable broker groups.
                 nullable: true
@@ -8950,6 +8966,29 @@ spec:
                 description: Version of the operator that wrote this status.
                 nullable: true
                 type: string
+              pendingConfirmations:
+                description: >-
+                  Changes that wait for a confirmation. `kubectl rmq confirm` lists and approves
+                  them.
+                items:
+                  description: A change that waits for a confirmation.
+                  properties:
+                    change:
+                      default: ""
+                      description: What the operator would do.
+                      type: string
+                    loss:
+                      default: ""
+                      description: What would be lost or put at risk.
+                      type: string
+                    token:
+                      default: ""
+                      description: |-
+                        Add this to the object's annotation `rocketmq.rs/confirm` to approve the change. It approves
+                        nothing else, and expires with the next edit of the spec.
+                      type: string
+                  type: object
+                type: array
               phase:
                 description: One-word summary of the conditions, for display.
                 enum:

@@ -167,6 +167,11 @@ pub struct ConsumerGroupStatus {
     /// Number of up-to-date broker groups out of all, such as `2/2`.
     #[serde(default)]
     pub summary: String,
+    /// Changes that wait for a confirmation. `kubectl rmq confirm` lists and approves them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_confirmations: Vec<crate::PendingConfirmation>,
+    /// Rises when confirmed changes are complete, so that their tokens cannot be used again.
+    pub confirmation_round: Option<i64>,
     /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

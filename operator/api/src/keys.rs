@@ -17,6 +17,8 @@ pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
 
 /// Annotation of a pod: the epoch that its role label belongs to.
 pub const ANNOTATION_ROLE_EPOCH: &str = "rocketmq.rs/role-epoch";
+/// Annotation of an object with `status.pendingConfirmations`: the approved tokens, separated by commas.
+pub const ANNOTATION_CONFIRM: &str = "rocketmq.rs/confirm";
 /// Annotation of the cluster: a new value restarts every pod in order.
 pub const ANNOTATION_RESTART: &str = "rocketmq.rs/restart";
 /// Annotation of the cluster: `true` does what `operation.paused` does.

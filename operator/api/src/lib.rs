@@ -18,6 +18,7 @@ mod archive_status;
 mod cluster;
 mod condition;
 mod config_values;
+mod confirmation;
 #[expect(
     unreachable_pub,
     reason = "the schema derive copies each struct into a private scope"
@@ -103,6 +104,7 @@ pub use cluster::{
     NameServerSpec, RocketMQCluster, RocketMQClusterSpec,
 };
 pub use condition::{ConditionReason, ConditionType, Phase};
+pub use confirmation::PendingConfirmation;
 pub use consumer_group::{
     ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus, LiteMode, LiteSpec, TopicLag,
 };

@@ -66,6 +66,14 @@ pub struct RocketMQClusterStatus {
     pub failover_count: i64,
     /// Label selector of the masters, one pod for each broker group, for autoscalers.
     pub selector: Option<String>,
+    /// Changes that wait for a confirmation. `kubectl rmq confirm` lists and approves them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_confirmations: Vec<crate::PendingConfirmation>,
+    /// Rises when confirmed changes are complete, so that their tokens cannot be used again.
+    pub confirmation_round: Option<i64>,
+    /// URLs of the archives that a token has given up, until all brokers run without them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub given_up_archives: Vec<String>,
     /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

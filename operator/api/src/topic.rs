@@ -102,15 +102,15 @@ pub struct TopicSpec {
     /// groups then join it only through `groups`. If omitted, the brokers' setting stays.
     pub keep_order: Option<bool>,
     /// Lets every change of the fixed list refuse remoting producers for up to 35 s. Otherwise each
-    /// such change waits for the annotation `rocketmq.rs/allow-pause`.
+    /// such change waits for `kubectl rmq confirm`.
     pub allow_pause: Option<bool>,
     /// How long messages can be read, such as `36h` or `400d`. More than the log's retention needs
     /// `archive` on the cluster; less hides messages and frees no space on the volumes. Shortening it
-    /// waits for the annotation `rocketmq.rs/allow-retention`. If omitted, the cluster's default applies.
+    /// waits for `kubectl rmq confirm`. If omitted, the cluster's default applies.
     pub retention: Option<LongDurationText>,
     /// With `type: Lite`: how long after its last message a lite topic is deleted, consumed or not.
-    /// Whole minutes from `1m` to `30d`. Shortening it waits for the annotation
-    /// `rocketmq.rs/allow-lite-topic-expiry`. If omitted, lite topics do not expire.
+    /// Whole minutes from `1m` to `30d`. Shortening it waits for
+    /// `kubectl rmq confirm`. If omitted, lite topics do not expire.
     pub lite_topic_expiry: Option<LongDurationText>,
     /// Limits on each broker group, for all clients of the topic together.
     pub quota: Option<TopicQuota>,
@@ -237,6 +237,11 @@ pub struct TopicStatus {
     /// Number of up-to-date broker groups out of those that should host the topic, such as `2/2`.
     #[serde(default)]
     pub summary: String,
+    /// Changes that wait for a confirmation. `kubectl rmq confirm` lists and approves them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_confirmations: Vec<crate::PendingConfirmation>,
+    /// Rises when confirmed changes are complete, so that their tokens cannot be used again.
+    pub confirmation_round: Option<i64>,
     /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

@@ -118,6 +118,9 @@ pub struct UserStatus {
     /// Number of up-to-date broker groups out of all, such as `2/2`.
     #[serde(default)]
     pub summary: String,
+    /// Changes that wait for a confirmation. `kubectl rmq confirm` lists and approves them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending_confirmations: Vec<crate::PendingConfirmation>,
     /// Standard Kubernetes conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

@@ -51,8 +51,16 @@ impl<'a> Build<'a> {
         let mut keys = spec.map_or_else(Vec::new, |spec| {
             archive_keys::archive(spec, &incarnation(self.cluster), &files(spec.bucket()))
         });
-        let given_up = self.cluster.annotations().get(ANNOTATION_GIVE_UP_ARCHIVE);
-        keys.extend(given_up.map(|urls| (archive_keys::GIVE_UP, urls.clone())));
+        let annotated = self.cluster.annotations().get(ANNOTATION_GIVE_UP_ARCHIVE);
+        let confirmed = self
+            .cluster
+            .status
+            .iter()
+            .flat_map(|status| &status.given_up_archives);
+        let given_up: Vec<_> = annotated.into_iter().chain(confirmed).cloned().collect();
+        if !given_up.is_empty() {
+            keys.push((archive_keys::GIVE_UP, given_up.join(",")));
+        }
         keys
     }
 

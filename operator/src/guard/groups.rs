@@ -3,7 +3,7 @@
 //! **Invariant:** nothing that holds messages goes unless it was empty, or the user said that it may.
 
 use super::{Case, Invariant, Metadata, Refusal, metadata};
-use crate::model::{BrokerSeen, GroupSeen, GroupWanted, SetSeen, held};
+use crate::model::{BrokerSeen, Change, GroupSeen, GroupWanted, SetSeen, held};
 use rmq_operator_api::ScaleInPolicy;
 
 impl Case<'_> {
@@ -82,8 +82,10 @@ impl Case<'_> {
 
     /// Whether messages of a group that goes are all consumed, or may be given up.
     fn may_go(&self, index: i32, group: &GroupSeen) -> Result<(), Refusal> {
+        let skip = Change::skip_drain(group, &self.desired.scale_in);
         let given_up = self.desired.scale_in.policy == ScaleInPolicy::Force
-            || self.desired.scale_in.skip.contains(&index);
+            || self.desired.scale_in.skip.contains(&index)
+            || self.observed.cluster.consent.approves(&skip);
         self.ensure(
             group.is_marked_drained() || given_up || group.is_unused(),
             Invariant::I18,

@@ -15,7 +15,7 @@ impl Case<'_> {
         pod: &PodSeen,
     ) -> Result<(), Refusal> {
         let has_temporary = group.temporary_ordinal().is_some();
-        let may_lose_one = wanted.moves_in_place && !has_temporary;
+        let may_lose_one = self.observed.may_move_in_place(group, wanted) && !has_temporary;
         let required = wanted.members - i32::from(may_lose_one);
         self.ensure(
             copies_without(group, wanted, pod) >= required,

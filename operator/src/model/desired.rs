@@ -3,7 +3,7 @@
 //! **Invariant:** a function of the manifest, its annotations and the programs' key tables.
 
 use super::window::{self, Window};
-use super::{GroupSeen, Storage};
+use super::{Change, Consent, GroupSeen, Storage};
 use crate::build::archive::incarnation;
 use crate::build::migrate;
 use crate::spec::{archive_keys, ha_keys, migrate_keys};
@@ -140,7 +140,7 @@ pub struct GroupWanted {
     pub live_defaults: BTreeMap<String, String>,
     /// The volume of each member.
     pub storage: Storage,
-    /// Whether it moves without a temporary member, and so with one copy fewer.
+    /// Whether `rocketmq.rs/move-in-place` lets all its moves go without a temporary member.
     pub moves_in_place: bool,
     /// Growing by itself.
     pub expand: Option<ExpandWanted>,
@@ -246,7 +246,8 @@ impl Desired {
         };
         let name = cluster.metadata.name.clone().unwrap_or_default();
         let deleting = cluster.metadata.deletion_timestamp.is_some();
-        let allowed = annotation(ANNOTATION_ALLOW_DELETION) == Some(name.as_str());
+        let allowed = annotation(ANNOTATION_ALLOW_DELETION) == Some(name.as_str())
+            || Consent::of_cluster(cluster).approves(&Change::DeleteCluster);
         let groups = (0..spec.brokers.groups)
             .map(|index| {
                 let mut wanted = group(cluster, index, broker, defaults);

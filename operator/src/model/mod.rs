@@ -6,6 +6,7 @@
 
 mod archive;
 mod backlog;
+pub(crate) mod consent;
 pub mod desired;
 mod health;
 mod hold;
@@ -26,6 +27,8 @@ pub mod window;
 
 pub use archive::ArchiveSeen;
 pub use backlog::Backlog;
+pub(crate) use consent::Change;
+pub use consent::Consent;
 pub use desired::{
     ControllersWanted, Desired, ExpandWanted, GroupWanted, NameServersWanted, ReadsWanted,
     ScaleInWanted, UpdateWanted,

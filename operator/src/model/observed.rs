@@ -65,6 +65,8 @@ pub struct Observed {
 pub struct ClusterSeen {
     /// `metadata.uid`.
     pub uid: String,
+    /// The changes that its tokens approve.
+    pub consent: super::Consent,
     /// Whether our finalizer is on it.
     pub has_finalizer: bool,
     /// Whether its namespace is being deleted. That is checked only while its own deletion is blocked.

@@ -30,7 +30,7 @@ use crate::live::workloads::{claim_template, is_of, is_over, ordinal_of, socket_
 use crate::live::{kept_volumes, topics};
 use crate::model::units::timestamp;
 use crate::model::{
-    Answer, ArchiveSeen, ClusterSeen, Component, ControllersSeen, Desired, GroupSeen,
+    Answer, ArchiveSeen, ClusterSeen, Component, Consent, ControllersSeen, Desired, GroupSeen,
     MigrationSeen, NameServersSeen, Observed, PodSeen, ProxiesSeen, SecuritySeen, SetSeen, Storage,
     StuckReason, UpkeepSeen, VolumeSeen,
 };
@@ -209,6 +209,7 @@ fn shared(handle: ClusterHandle<'_>, sight: &Sight) -> ClusterSeen {
     let (cluster, build) = (handle.cluster, handle.build());
     ClusterSeen {
         uid: cluster.uid().unwrap_or_default(),
+        consent: Consent::of_cluster(cluster),
         has_finalizer: cluster.finalizers().iter().any(|f| f == FINALIZER_CLUSTER),
         namespace_terminating: false,
         volumes: own_volumes(sight),

@@ -4,7 +4,7 @@
 //! `deletionPolicy.pvc` says so.
 
 use super::Draft;
-use crate::model::{Component, Step, WaitKind};
+use crate::model::{Change, Component, Step, WaitKind};
 
 pub(super) fn plan(draft: &mut Draft<'_>) {
     if !draft.observed.cluster.has_finalizer {
@@ -37,4 +37,14 @@ pub(super) fn plan(draft: &mut Draft<'_>) {
         }
     }
     draft.step(Step::RemoveFinalizer);
+}
+
+/// Asks for consent to the deletion of a protected cluster.
+pub(super) fn request(draft: &mut Draft<'_>) {
+    let loss = if draft.desired.delete_volumes_with_cluster {
+        "all servers stop, and their volumes are deleted with all messages"
+    } else {
+        "all servers stop; their volumes are kept"
+    };
+    draft.request(&Change::DeleteCluster, loss);
 }

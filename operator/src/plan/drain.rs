@@ -5,7 +5,7 @@
 //! status was lost, the group is made anew and drained again.
 
 use super::Draft;
-use crate::model::{Answer, Component, Desired, GroupSeen, Observed, Step, Wait, WaitKind};
+use crate::model::{Answer, Change, Component, Desired, GroupSeen, Observed, Step, Wait, WaitKind};
 use rmq_operator_api::ScaleInPolicy;
 
 /// Lets a removal end that has begun to delete volumes, although the manifest has the group again. The controllers
@@ -60,6 +60,10 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
             draft.step(Step::MarkDrained { group: index });
         }
         Err(reason) => {
+            if !may_be_given_up(draft, index, seen) && !keeps_order(seen) {
+                let loss = format!("what is left in the group reaches no consumer: {reason}");
+                draft.request(&Change::skip_drain(seen, &draft.desired.scale_in), &loss);
+            }
             let deadline = seen
                 .drain_since
                 .map(|since| since.plus_millis(draft.desired.scale_in.timeout_millis));
@@ -95,13 +99,18 @@ pub(super) fn close(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) -> bool
 fn may_be_given_up(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> bool {
     draft.desired.scale_in.policy == ScaleInPolicy::Force
         || draft.desired.scale_in.skip.contains(&index)
+        || draft.is_approved(&Change::skip_drain(seen, &draft.desired.scale_in))
         || seen.is_unused()
+}
+
+/// Whether a topic's fixed list of queues still names the group. No consent ends that wait.
+fn keeps_order(seen: &GroupSeen) -> bool {
+    matches!(&seen.backlog, Some(Answer::Known(backlog)) if backlog.keeps_order)
 }
 
 /// Whether nothing is left in it that somebody waits for; the text says what is.
 fn drained(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> Result<(), String> {
-    let keeps_order = matches!(&seen.backlog, Some(Answer::Known(it)) if it.keeps_order);
-    if may_be_given_up(draft, index, seen) && !keeps_order {
+    if may_be_given_up(draft, index, seen) && !keeps_order(seen) {
         return Ok(());
     }
     if draft.desired.hibernated {

@@ -25,7 +25,10 @@ mod upkeep;
 mod volumes;
 
 use crate::guard;
-use crate::model::{Component, Desired, ObjectsState, Observed, Step, Wait, WaitKind, held};
+use crate::model::{
+    Change, Component, Desired, ObjectsState, Observed, Step, Wait, WaitKind, held,
+};
+use rmq_operator_api::PendingConfirmation;
 use rmq_types::Timestamp;
 
 pub(crate) use drain::finish_removals;
@@ -39,6 +42,8 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// What keeps more from being done.
     pub waits: Vec<Wait>,
+    /// What a person could approve to end a wait.
+    pub confirmations: Vec<PendingConfirmation>,
     /// When to look again although nothing changed.
     pub wake_at: Option<Timestamp>,
 }
@@ -82,6 +87,9 @@ fn changes(draft: &mut Draft<'_>) {
     if desired.is_let_go() {
         delete::plan(draft);
         return;
+    }
+    if desired.deletion_blocked {
+        delete::request(draft);
     }
     if desired.paused {
         return;
@@ -211,6 +219,16 @@ impl Draft<'_> {
             reason: reason.to_owned(),
             deadline: None,
         });
+    }
+
+    fn is_approved(&self, change: &Change) -> bool {
+        self.observed.cluster.consent.approves(change)
+    }
+
+    /// Asks for consent to a change.
+    fn request(&mut self, change: &Change, loss: &str) {
+        let request = self.observed.cluster.consent.request(change, loss);
+        self.plan.confirmations.push(request);
     }
 
     /// As [`Self::wait`], until a time at which to look again.

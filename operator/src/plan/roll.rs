@@ -9,7 +9,7 @@
 use super::{Draft, controllers, members};
 use crate::model::window::opens_at;
 use crate::model::{
-    Answer, Component, Desired, GroupSeen, GroupWanted, ObjectsState, Observed, PodSeen,
+    Answer, Change, Component, Desired, GroupSeen, GroupWanted, ObjectsState, Observed, PodSeen,
     RestartReason, Risk, SetSeen, Step, SwitchReason, Wait, WaitKind,
 };
 use rmq_operator_api::UpdateType;
@@ -31,6 +31,10 @@ pub(super) fn plan(draft: &mut Draft<'_>) {
     if let Some(reason) = not_ours(draft) {
         draft.wait(Component::Shared, None, WaitKind::Approval, reason);
         return;
+    }
+    if let Some(pod) = halted(draft) {
+        let loss = "working pods are replaced, and may fail in the same way";
+        draft.request(&resumption(pod), loss);
     }
     wait_for_window(draft);
     if name_servers(draft) || controllers::roll(draft) {
@@ -360,12 +364,23 @@ fn halted<'a>(draft: &Draft<'a>) -> Option<&'a PodSeen> {
     if !draft.desired.update.auto_pause || draft.desired.update.approved {
         return None;
     }
-    halted_by(draft.observed)
+    first_broken(draft.observed, |pod| !draft.is_approved(&resumption(pod)))
+}
+
+fn resumption(broken: &PodSeen) -> Change {
+    Change::ResumeRollout {
+        pod: broken.name.clone(),
+        revision: broken.revision.clone(),
+    }
 }
 
 /// An updated pod that cannot run, while others have an older template.
 #[must_use]
 pub fn halted_by(observed: &Observed) -> Option<&PodSeen> {
+    first_broken(observed, |_| true)
+}
+
+fn first_broken(observed: &Observed, counts: impl Fn(&PodSeen) -> bool) -> Option<&PodSeen> {
     if !anything_outdated(observed) {
         return None;
     }
@@ -393,6 +408,7 @@ pub fn halted_by(observed: &Observed) -> Option<&PodSeen> {
                 && !pod.deleting
                 && pod.revision.as_deref() == Some(revision)
                 && !unplaced.contains(pod)
+                && counts(pod)
         })
     })
 }

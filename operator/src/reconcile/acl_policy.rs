@@ -76,6 +76,7 @@ impl BrokerResource for AclPolicy {
         let status = AclPolicyStatus {
             observed_generation: self.metadata.generation,
             summary: report.outcome.summary(),
+            pending_confirmations: report.outcome.confirmations,
             conditions: vec![report.ready],
         };
         context

@@ -7,13 +7,14 @@
 
 use crate::live::masters::undrained;
 use crate::live::objects::ClusterHandle;
+use crate::model::{Change, Consent};
 use crate::runtime::context::Context;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt as _};
 use rmq_admin::Answers;
 use rmq_operator_api::keys::ANNOTATION_SKIP_CLEANUP;
-use rmq_operator_api::{ConditionReason, ConditionType, RocketMQCluster};
+use rmq_operator_api::{ConditionReason, ConditionType, PendingConfirmation, RocketMQCluster};
 use std::time::Duration;
 
 /// Between two looks at an object that is as it should be.
@@ -69,6 +70,19 @@ pub(crate) fn skips_cleanup<K: Resource>(object: &K) -> bool {
     let annotations = object.meta().annotations.as_ref();
     let word = annotations.and_then(|all| all.get(ANNOTATION_SKIP_CLEANUP));
     word.is_some_and(|word| word == "true")
+        || Consent::new(object.meta(), None).approves(&Change::SkipCleanup)
+}
+
+/// The confirmation that ends the wait of an object which is [`not_deleted`]. A deletion happens once, so it needs no round.
+pub(crate) fn cleanup_request<K: Resource>(
+    object: &K,
+    reason: ConditionReason,
+) -> Option<PendingConfirmation> {
+    let waits =
+        object.meta().deletion_timestamp.is_some() && reason == ConditionReason::Unreachable;
+    let loss =
+        "it stays in effect on the brokers that have not deleted it, and no object manages it";
+    waits.then(|| Consent::new(object.meta(), None).request(&Change::SkipCleanup, loss))
 }
 
 /// Names the groups of a cluster that were not `asked` to delete something: NameServers forget a group that is

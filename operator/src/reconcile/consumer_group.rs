@@ -5,6 +5,8 @@
 
 use super::broker_object;
 use super::lifecycle::{BrokerResource, Report, Target};
+use crate::model::Consent;
+use crate::model::consent::Progress;
 use crate::model::units::rounded;
 use crate::resources::consumer_group::{self, Placed, dead_letters};
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
@@ -134,7 +136,9 @@ impl BrokerResource for ConsumerGroup {
             ),
             (ManagedSetting::Lite, manages && self.spec.lite.is_some()),
         ];
+        let progress = Progress::finished_if(report.outcome.is_applied());
         let status = ConsumerGroupStatus {
+            confirmation_round: Consent::of_group(self).next_round(progress),
             managed_settings: report.outcome.managed(&old.managed_settings, &set),
             dead_letters: seen.dead_letters.clone(),
             observed_generation: self.metadata.generation,
@@ -150,6 +154,7 @@ impl BrokerResource for ConsumerGroup {
             },
             summary: report.outcome.summary(),
             applied: report.outcome.applied,
+            pending_confirmations: report.outcome.confirmations,
             conditions: vec![report.ready],
         };
         let besides_figures = ConsumerGroupStatus {

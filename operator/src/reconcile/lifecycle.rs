@@ -243,7 +243,13 @@ async fn report<K: BrokerResource>(
 ) -> Result<Again, ReconcileError> {
     let (verdict, outcome, details) = match applied {
         Ok((outcome, details)) => (outcome.verdict(), outcome, Some(details)),
-        Err((reason, text)) => ((false, reason, text), Outcome::default(), None),
+        Err((reason, text)) => {
+            let mut outcome = Outcome::default();
+            outcome
+                .confirmations
+                .extend(broker_object::cleanup_request(object, reason));
+            ((false, reason, text), outcome, None)
+        }
     };
     let again = if verdict.0 { AT_REST } else { BUSY };
     let ready = broker_object::ready(object.conditions(), object.meta().generation, verdict);

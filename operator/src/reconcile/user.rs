@@ -152,6 +152,7 @@ impl BrokerResource for User {
             secret: Some(self.secret_name()),
             previous_password_expires_at: report.details.flatten().map(time),
             summary: report.outcome.summary(),
+            pending_confirmations: report.outcome.confirmations,
             conditions: vec![report.ready],
         };
         context

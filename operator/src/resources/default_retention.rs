@@ -31,9 +31,12 @@ fn number(keys: &Keys, key: &str) -> Option<i64> {
     keys.get(key)?.trim().parse().ok()
 }
 
+pub(crate) fn log_hours(keys: &Keys) -> i64 {
+    number(keys, "fileReservedTime").unwrap_or(LOG_HOURS)
+}
+
 fn log(keys: &Keys) -> i64 {
-    let hours = number(keys, "fileReservedTime").unwrap_or(LOG_HOURS);
-    hours.saturating_mul(HOUR_MILLIS)
+    log_hours(keys).saturating_mul(HOUR_MILLIS)
 }
 
 /// A lower `fileReservedTime` that is not confirmed, with its warning. A default retention makes it harmless.

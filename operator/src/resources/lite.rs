@@ -1,22 +1,27 @@
 //! Lite topics: their expiry on a `Topic`, and the binding of a `ConsumerGroup` to their parent.
 //!
-//! **Invariant:** a topic that has lite topics gets a shorter expiry only when an annotation repeats the new
-//! value. An expiry or a binding is removed only if the status records that the operator set it.
+//! **Invariant:** a topic that has lite topics gets a shorter expiry only with a confirmation.
+//! An expiry or a binding is removed only if the status records that the operator set it.
 
-use super::retention::Applied;
+use super::retention::{Applied, Hold};
 use crate::model::units::rounded;
+use crate::model::{Change, Consent};
 use rmq_admin::{AdminClient, AskError, LiteChange, LiteExpiry, TopicChange};
 use rmq_operator_api::keys::ANNOTATION_ALLOW_LITE_TOPIC_EXPIRY;
 use rmq_operator_api::rules::{EXPIRY_NEEDS_LITE, TAKEOVER_NEEDS_EXCLUSIVE};
-use rmq_operator_api::{ConsumerGroup, LiteMode, ManagedMode, ManagedSetting, Topic, TopicType};
+use rmq_operator_api::{
+    ConsumerGroup, LiteMode, ManagedMode, ManagedSetting, PendingConfirmation, Topic, TopicType,
+};
 use rmq_protocol::body::SubscriptionGroupConfig;
 use rmq_types::TopicName;
 
 /// The expiry that a master should have.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ExpiryWish {
     expiry: LiteExpiry,
+    /// Whether `rocketmq.rs/allow-lite-topic-expiry` repeats the value.
     is_confirmed: bool,
+    consent: Consent,
     mode: ManagedMode,
 }
 
@@ -44,13 +49,31 @@ impl ExpiryWish {
         Ok(lite_topic_expiry(topic)?.or(removal).map(|expiry| Self {
             expiry,
             is_confirmed: confirmed == Some(expiry),
+            consent: Consent::of_topic(topic),
             mode: topic.spec.managed,
         }))
     }
 
+    fn unconfirmed(&self, topic: &str) -> Option<Change> {
+        let change = Change::ShortenLiteExpiry {
+            topic: topic.to_owned(),
+            to: self.expiry.to_string(),
+        };
+        (!self.is_confirmed && !self.consent.approves(&change)).then_some(change)
+    }
+
+    /// The confirmation that masters may need if they have the expiry of `before`.
+    pub(crate) fn foresee(&self, before: &Topic) -> Option<PendingConfirmation> {
+        let current = lite_topic_expiry(before).ok()?.unwrap_or(LiteExpiry::Never);
+        let change = self.unconfirmed(before.topic_name())?;
+        let loss = "lite topics that have been idle for longer are deleted";
+        (self.expiry < current && self.mode == ManagedMode::Full)
+            .then(|| self.consent.request(&change, loss))
+    }
+
     /// Gives the master at `address` the expiry, if it may.
     pub(crate) async fn apply(
-        self,
+        &self,
         admin: &AdminClient,
         address: &str,
         topic: &TopicName,
@@ -63,12 +86,19 @@ impl ExpiryWish {
         if self.mode == ManagedMode::AdoptOnly {
             return Ok(Applied::Differs);
         }
-        if preview.needs_confirmation() && !self.is_confirmed {
-            let (expiry, count) = (self.expiry, rounded(preview.lite_topics));
-            return Ok(Applied::Held(format!(
-                "the shorter expiry would delete those of about {count} lite topics that have been idle for \
-                 {expiry}; to confirm it, set the annotation {ANNOTATION_ALLOW_LITE_TOPIC_EXPIRY}={expiry}"
-            )));
+        if preview.needs_confirmation()
+            && let Some(shortening) = self.unconfirmed(topic.as_str())
+        {
+            let expiry = self.expiry;
+            let count = rounded(preview.lite_topics);
+            let loss = format!(
+                "the shorter expiry would delete those of about {count} lite topics that have been idle for {expiry}"
+            );
+            let message = format!(
+                "{loss}; to confirm it, set the annotation {ANNOTATION_ALLOW_LITE_TOPIC_EXPIRY}={expiry}"
+            );
+            let request = self.consent.request(&shortening, &loss);
+            return Ok(Applied::Held(vec![Hold { message, request }]));
         }
         admin.alter_topic_at(address, topic, &change).await?;
         Ok(Applied::Yes)

@@ -1,8 +1,9 @@
 //! The result of applying one object to the masters of a cluster.
 
-use super::retention::Applied;
+use super::retention::{Applied, Hold};
+use crate::model::consent::add_request;
 use rmq_admin::AskError;
-use rmq_operator_api::{ConditionReason, ManagedSetting};
+use rmq_operator_api::{ConditionReason, ManagedSetting, PendingConfirmation};
 
 /// The reason and message of a `Ready` condition that is false before any broker was asked.
 pub(crate) type NotApplied = (ConditionReason, String);
@@ -23,6 +24,8 @@ pub struct Outcome {
     pub differs: Vec<String>,
     /// What groups wait to have confirmed.
     pub held: Vec<String>,
+    /// The changes that wait for a confirmation, with their tokens.
+    pub(crate) confirmations: Vec<PendingConfirmation>,
     /// A broker refused it.
     pub(crate) refused: bool,
     /// What is still to come on groups that it, or a part of it, shall leave.
@@ -35,12 +38,31 @@ impl Outcome {
         match applied.map(Into::into) {
             Ok(Applied::Yes) => self.applied.push(broker),
             Ok(Applied::Differs) => self.differs.push(broker),
-            Ok(Applied::Held(why)) => self.held.push(format!("{broker}: {why}")),
+            Ok(Applied::Held(holds)) => self.hold(&broker, holds),
             Err(error) => {
                 self.refused |= error.code().is_some();
                 self.failed.push(format!("{broker}: {error}"));
             }
         }
+    }
+
+    fn hold(&mut self, broker: &str, holds: Vec<Hold>) {
+        let mut messages = Vec::new();
+        for Hold {
+            message,
+            mut request,
+        } in holds
+        {
+            messages.push(message);
+            request.loss = format!("{broker}: {}", request.loss);
+            add_request(&mut self.confirmations, request);
+        }
+        self.held.push(format!("{broker}: {}", messages.join("; ")));
+    }
+
+    /// Whether every group has the object's settings.
+    pub(crate) fn is_applied(&self) -> bool {
+        !self.applied.is_empty() && self.outstanding() == 0
     }
 
     /// The groups, if it succeeded on all of them.
@@ -64,7 +86,7 @@ impl Outcome {
         set: &[(ManagedSetting, bool)],
     ) -> Vec<ManagedSetting> {
         let reached_any = !self.applied.is_empty();
-        let is_done = reached_any && self.outstanding() == 0;
+        let is_done = self.is_applied();
         let managed = set.iter().filter(|(setting, is_set)| {
             let is_taken = *is_set && (reached_any || *setting == ManagedSetting::Quota);
             is_taken || (before.contains(setting) && !is_done)

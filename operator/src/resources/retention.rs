@@ -1,14 +1,16 @@
 //! The retention of a topic, or of a consumer group's dead letters, on one master.
 //!
-//! **Invariant:** a topic that holds messages gets a shorter retention only when an annotation repeats the new
-//! value. The attribute is removed only if the status records that the operator set it.
+//! **Invariant:** a topic that holds messages gets a shorter retention only with a confirmation.
+//! The attribute is removed only if the status records that the operator set it.
 
 use crate::model::units::{rounded, time};
+use crate::model::{Change, Consent};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use rmq_admin::{AdminClient, AskError, RetentionSummary, TopicChange, needs_confirmation};
 use rmq_operator_api::keys::ANNOTATION_ALLOW_RETENTION;
 use rmq_operator_api::{
-    ConsumerGroup, LongDurationText, ManagedMode, ManagedSetting, StoredStatus, Topic,
+    ConsumerGroup, LongDurationText, ManagedMode, ManagedSetting, PendingConfirmation,
+    StoredStatus, Topic,
 };
 use rmq_protocol::body::TopicConfig;
 use rmq_protocol::retention::{ATTRIBUTE, Retention, RetentionError};
@@ -18,11 +20,13 @@ use rmq_types::TopicName;
 const DEFAULT: &str = "default";
 
 /// What a master should have.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct RetentionWish {
     /// None removes the attribute.
     retention: Option<Retention>,
+    /// Whether `rocketmq.rs/allow-retention` repeats the value.
     is_confirmed: bool,
+    consent: Consent,
     mode: ManagedMode,
 }
 
@@ -33,15 +37,23 @@ pub(crate) enum Applied {
     Yes,
     /// It has something else, which is left alone.
     Differs,
-    /// The change needs a confirmation, as this sentence says.
-    Held(String),
+    /// These changes need a confirmation.
+    Held(Vec<Hold>),
+}
+
+/// A change that one master does not get without a confirmation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Hold {
+    /// For the `Ready` condition, and for `up`, which has no tokens.
+    pub(crate) message: String,
+    pub(crate) request: PendingConfirmation,
 }
 
 impl Applied {
     /// The result of two settings together.
     pub(crate) fn and(self, other: Self) -> Self {
         match (self, other) {
-            (Self::Held(first), Self::Held(second)) => Self::Held(format!("{first}; {second}")),
+            (Self::Held(first), Self::Held(second)) => Self::Held([first, second].concat()),
             (Self::Yes, one) | (one, _) => one,
         }
     }
@@ -57,6 +69,7 @@ impl RetentionWish {
     /// None if the brokers are to be left alone. The error says what is wrong with the text.
     fn new(
         metadata: &ObjectMeta,
+        consent: Consent,
         text: Option<&LongDurationText>,
         managed: Option<&Vec<ManagedSetting>>,
         mode: ManagedMode,
@@ -66,6 +79,7 @@ impl RetentionWish {
         let wish = Self {
             retention,
             is_confirmed: is_confirmed(metadata, retention),
+            consent,
             mode,
         };
         Ok((retention.is_some() || (was_applied && mode == ManagedMode::Full)).then_some(wish))
@@ -74,19 +88,54 @@ impl RetentionWish {
     pub(crate) fn of_topic(topic: &Topic) -> Result<Option<Self>, String> {
         let managed = topic.status.as_ref().map(|it| &it.managed_settings);
         let text = topic.spec.retention.as_ref();
-        Self::new(&topic.metadata, text, managed, topic.spec.managed)
+        Self::new(
+            &topic.metadata,
+            Consent::of_topic(topic),
+            text,
+            managed,
+            topic.spec.managed,
+        )
     }
 
     pub(crate) fn of_dead_letters(group: &ConsumerGroup) -> Result<Option<Self>, String> {
         let managed = group.status.as_ref().map(|it| &it.managed_settings);
         let text = group.spec.dead_letter_retention.as_ref();
-        Self::new(&group.metadata, text, managed, group.spec.managed)
+        Self::new(
+            &group.metadata,
+            Consent::of_group(group),
+            text,
+            managed,
+            group.spec.managed,
+        )
+    }
+
+    fn unconfirmed(&self, topic: &str) -> Option<Change> {
+        let change = Change::ShortenRetention {
+            topic: topic.to_owned(),
+            to: spelled(self.retention),
+        };
+        (!self.is_confirmed && !self.consent.approves(&change)).then_some(change)
+    }
+
+    /// The confirmation that masters may need if they have the retention `before`. A default counts as unknown.
+    pub(crate) fn foresee(
+        &self,
+        topic: &str,
+        before: Option<&LongDurationText>,
+    ) -> Option<PendingConfirmation> {
+        let may_shorten = match (before.and_then(|text| parse(text).ok()), self.retention) {
+            (Some(before), Some(next)) => next.millis() < before.millis(),
+            (before, next) => before != next,
+        };
+        let change = self.unconfirmed(topic)?;
+        (may_shorten && self.mode == ManagedMode::Full)
+            .then(|| self.consent.request(&change, &loss(None)))
     }
 
     /// Gives the master at `address` the retention, if it may. A topic that is absent is created as a dead-letter
     /// topic, which brokers would create only with the first dead letter.
     pub(crate) async fn apply(
-        self,
+        &self,
         admin: &AdminClient,
         address: &str,
         topic: &TopicName,
@@ -109,11 +158,15 @@ impl RetentionWish {
         if is_same || self.mode == ManagedMode::AdoptOnly {
             return Ok(is_same.into());
         }
-        if !self.is_confirmed {
+        if let Some(shortening) = self.unconfirmed(topic.as_str()) {
             let preview = admin.preview_topic_change_at(address, topic, &change);
             if let Some(preview) = preview.await?.filter(needs_confirmation) {
                 let removed = Some(preview.removed_messages);
-                return Ok(Applied::Held(warning(self.retention, removed)));
+                let hold = Hold {
+                    message: warning(self.retention, removed),
+                    request: self.consent.request(&shortening, &loss(removed)),
+                };
+                return Ok(Applied::Held(vec![hold]));
             }
         }
         admin.alter_topic_at(address, topic, &change).await?;
@@ -135,16 +188,26 @@ pub(crate) fn is_confirmed(metadata: &ObjectMeta, retention: Option<Retention>) 
     })
 }
 
-/// What a shorter retention removes, and how to confirm it. The number is rounded, so that a status settles.
-pub(crate) fn warning(retention: Option<Retention>, removed: Option<u64>) -> String {
-    let value = retention.map_or_else(|| DEFAULT.to_owned(), |it| it.to_string());
+/// A retention, or its removal, in its one canonical spelling.
+pub(crate) fn spelled(retention: Option<Retention>) -> String {
+    retention.map_or_else(|| DEFAULT.to_owned(), |retention| retention.to_string())
+}
+
+/// What a shorter retention removes. The number is rounded, so that a status settles.
+pub(crate) fn loss(removed: Option<u64>) -> String {
     let number = match removed {
         Some(count) => format!("about {}", rounded(whole(count))),
         None => "an unknown number of".to_owned(),
     };
+    format!("the shorter retention would remove {number} messages now")
+}
+
+/// The [`loss`], with the annotation that confirms it both on Kubernetes and under `up`.
+pub(crate) fn warning(retention: Option<Retention>, removed: Option<u64>) -> String {
     format!(
-        "the shorter retention would remove {number} messages now; to confirm it, set the annotation \
-         {ANNOTATION_ALLOW_RETENTION}={value}"
+        "{}; to confirm it, set the annotation {ANNOTATION_ALLOW_RETENTION}={}",
+        loss(removed),
+        spelled(retention)
     )
 }
 

@@ -5,7 +5,7 @@
 //!
 //! **Invariant:** only the holder of the lease writes, and an operator that loses the lease stands by.
 
-pub use crate::reconcile::cluster::preview::{ObjectChange, Preview, PreviewError, preview};
+pub use crate::reconcile::cluster::preview::{Edit, ObjectChange, Preview, PreviewError, preview};
 pub use crate::runtime::guarded::Guarded;
 pub use crate::runtime::health::OperatorProbe;
 pub use crate::runtime::lease::LeaseError;

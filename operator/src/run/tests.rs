@@ -10,6 +10,7 @@ mod archives;
 mod backlogs;
 mod balancers;
 mod brokers;
+mod confirmations;
 mod console;
 mod dashboard;
 mod deletions;

@@ -6,6 +6,7 @@
 use super::conditions::{Conditions, Truth, phase};
 use super::{Facts, health, replication};
 use crate::build::{PROXY_PORT, PROXY_REMOTING_PORT};
+use crate::model::consent::Progress;
 use crate::model::units::{time, timestamp};
 use crate::model::{Answer, Component, GroupSeen, PodSeen, Wait, WaitKind};
 use rmq_admin::{ClusterView, GroupView};
@@ -37,6 +38,9 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
         super::migration::conditions(facts, status, &mut all);
     }
     quiet(facts, &mut all);
+    // Stopped brokers have yet to start with what was confirmed.
+    let is_finished = all.is_true(T::Stable) && !facts.desired.hibernated;
+    let consent = &facts.observed.cluster.consent;
     let conditions = all.finish();
     RocketMQClusterStatus {
         observed_generation: Some(facts.desired.generation),
@@ -72,6 +76,13 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
             .cloned(),
         failover_count: members.iter().map(|group| group.failover_count).sum(),
         selector: Some(facts.selector.to_owned()),
+        pending_confirmations: facts.plan.confirmations.clone(),
+        confirmation_round: consent.next_round(Progress::finished_if(is_finished)),
+        given_up_archives: if is_finished {
+            Vec::new()
+        } else {
+            previous.given_up_archives.clone()
+        },
         conditions,
     }
 }

@@ -7,6 +7,7 @@
 mod act;
 mod admin;
 mod archive;
+mod confirm;
 mod console;
 mod group;
 mod logs;
@@ -67,6 +68,8 @@ enum Command {
     },
     /// Preview what the operator would change for a manifest or an existing cluster
     Plan(plan::PlanArgs),
+    /// List the changes in a namespace that wait for a confirmation, and approve them
+    Confirm(confirm::ConfirmArgs),
     /// Restart pods in order, switching over each master before it restarts
     Restart(act::RestartArgs),
     /// Make another member of a broker group the master, without losing messages
@@ -153,6 +156,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Command::Status { cluster } => status::show(&server, cluster.as_deref()).await?,
             Command::Teams { cluster } => teams::show(&server.cluster(&cluster).await?),
             Command::Plan(args) => Box::pin(plan::show(&server, context.as_deref(), &args)).await?,
+            Command::Confirm(args) => return Box::pin(confirm::run(&server, &args)).await,
             Command::Restart(args) => act::restart(&server, &args).await?,
             Command::Switchover(args) => act::switchover(&server, &args).await?,
             Command::Elect(args) => act::elect(&server, &args).await?,

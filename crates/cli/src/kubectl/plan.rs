@@ -2,11 +2,11 @@
 //!
 //! **Invariant:** nothing is written.
 
-use super::{Server, admin};
+use super::{Server, admin, confirm};
 use crate::operator;
 use crate::say::say;
-use rmq_operator::run::{ObjectChange, Preview, preview};
-use rmq_operator_api::keys::ANNOTATION_GIVE_UP_ARCHIVE;
+use rmq_operator::run::{Edit, ObjectChange, Preview, preview};
+use rmq_operator_api::keys::{ANNOTATION_CONFIRM, ANNOTATION_GIVE_UP_ARCHIVE};
 use rmq_operator_api::{RocketMQCluster, Topic};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -28,8 +28,8 @@ pub(super) async fn show(
     args: &PlanArgs,
 ) -> anyhow::Result<String> {
     let mut topics = Vec::new();
-    let manifest = match &args.file {
-        None => None,
+    let edit = match &args.file {
+        None => Edit::default(),
         Some(path) => {
             let manifest = crate::up::manifest::read(path)?;
             let others =
@@ -37,29 +37,35 @@ pub(super) async fn show(
             if others > 0 {
                 say!(
                     "note: of the {others} other objects in the file, the plan covers only the \
-                     queues of topics with keepOrder"
+                     queues of topics with keepOrder, and confirmations"
                 );
             }
             for topic in &manifest.topics {
                 topics.extend(dry_run(topic, &manifest.cluster));
             }
-            Some(manifest.cluster)
+            Edit {
+                cluster: Some(manifest.cluster),
+                topics: manifest.topics,
+                consumer_groups: manifest.consumer_groups,
+            }
         }
     };
-    let name = manifest
+    let name = edit
+        .cluster
         .as_ref()
         .and_then(|manifest| manifest.metadata.name.clone());
     let name = name.or_else(|| args.cluster.clone()).unwrap_or_default();
-    let namespace = namespace(manifest.as_ref(), &server.namespace, server.is_named)?;
+    let namespace = namespace(edit.cluster.as_ref(), &server.namespace, server.is_named)?;
     let place = (namespace.as_str(), name.as_str());
     let options = operator::for_preview(&namespace);
-    let found = Box::pin(preview(server.client.clone(), options, place, manifest)).await?;
+    let found = Box::pin(preview(server.client.clone(), options, place, edit)).await?;
     let server = Server {
         client: server.client.clone(),
         namespace,
         is_named: server.is_named,
     };
     let mut sections = vec![text(&found)];
+    sections.extend(confirmations(&found));
     let affected: BTreeSet<_> = found
         .removed
         .iter()
@@ -80,6 +86,25 @@ pub(super) async fn show(
         sections.push(said.unwrap_or_else(|error| format!("no preview of a topic: {error:#}")));
     }
     Ok(sections.join("\n\n"))
+}
+
+/// A section for each confirmation that the edit may wait for.
+fn confirmations(preview: &Preview) -> Vec<String> {
+    let mut sections = Vec::new();
+    for (object, requests) in &preview.confirmations {
+        sections.extend(
+            requests
+                .iter()
+                .map(|request| confirm::describe(object, request)),
+        );
+    }
+    if !sections.is_empty() {
+        let advice = format!(
+            "to accept one of these losses in advance, add its token to the object's annotation {ANNOTATION_CONFIRM}:"
+        );
+        sections.insert(0, advice);
+    }
+    sections
 }
 
 /// The command that previews the change of a topic's fixed list.

@@ -177,6 +177,12 @@ fn told(status: &RocketMQClusterStatus, groups: &[&BrokerGroup]) -> Vec<String> 
     let rolling = rollout.and_then(|rollout| rollout.waiting_on.as_ref());
     lines.extend(rolling.into_iter().chain(&status.waiting_on).map(waits));
     lines.dedup();
+    lines.extend(status.pending_confirmations.iter().map(|request| {
+        format!(
+            "run `kubectl rmq confirm` if you want to {}",
+            request.change
+        )
+    }));
     lines.extend(status.hidden_messages.iter().map(|topic| {
         format!("topic {topic} has messages beyond its read queues: raise them to serve those")
     }));

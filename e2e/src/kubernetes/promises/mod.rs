@@ -5,6 +5,7 @@
 
 mod archive;
 mod attach;
+mod confirmation;
 mod console;
 mod crowd;
 mod deletion;

@@ -1,10 +1,10 @@
 //! The list of the tests that run side by side.
 
 use super::{
-    Promise, attach, console, deletion, disks, drift, edits, emptied, faults, fence, first_cluster,
-    full_disk, gateway, image, install, labels, lifecycle, loss, many_edits, masters, moves,
-    objects, on, operations, order, outside, overlap, promise, quorum, reads, refusals,
-    refused_version, replicas, report, routes, scale, security, stage, two, undelivered,
+    Promise, attach, confirmation, console, deletion, disks, drift, edits, emptied, faults, fence,
+    first_cluster, full_disk, gateway, image, install, labels, lifecycle, loss, many_edits,
+    masters, moves, objects, on, operations, order, outside, overlap, promise, quorum, reads,
+    refusals, refused_version, replicas, report, routes, scale, security, stage, two, undelivered,
     under_load,
 };
 
@@ -78,6 +78,11 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
         "undelivered-scale-in",
         "a scale-in waits for timer messages and open transactions, and says so",
         undelivered::scale_in,
+    ),
+    promise(
+        "confirmation",
+        "a token from the status or from a plan approves one change, and never a later one",
+        confirmation::check,
     ),
     on(
         &stage::MOVED,

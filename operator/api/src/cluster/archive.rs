@@ -55,7 +55,7 @@ pub struct ArchiveSpec {
     pub recovery_window: LongDurationText,
     /// How long topics without a `retention` of their own keep their messages, such as `90d`. If
     /// omitted, as long as the log (`fileReservedTime`). A change restarts no pod; shortening it
-    /// waits for the annotation `rocketmq.rs/allow-retention`.
+    /// waits for `kubectl rmq confirm`.
     pub retention: Option<LongDurationText>,
 }
 

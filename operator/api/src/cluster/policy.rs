@@ -86,9 +86,11 @@ pub enum MasterUpdate {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ScaleInSpec {
-    /// What to wait for. `WaitConsumed`: every consumer group has consumed every message, including
+    /// What a removed broker group waits for. Moved topics and removed queues always wait as with
+    /// `WaitConsumed`. `WaitConsumed`: every consumer group has consumed every message, including
     /// delayed and retried ones, and the rest is in `giveUp`. `WaitRetention`: every message is older
-    /// than its retention. `Force`: nothing, so unconsumed messages are not delivered.
+    /// than its retention, and no delayed message, timer or transaction is pending. `Force`: only for
+    /// topics with `keepOrder` to leave the group, so unconsumed messages are not delivered.
     pub policy: ScaleInPolicy,
     /// What a removed group, a moved topic and removed queues may lose instead of waiting for it to
     /// expire. `DeadLetters`: dead letters. `History`: consumed messages of topics whose retention is

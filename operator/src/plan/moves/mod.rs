@@ -14,8 +14,8 @@ pub(super) use copy::copy_rate;
 use super::{Draft, members, roll, volumes};
 use crate::model::units::rounded;
 use crate::model::{
-    Component, GroupSeen, GroupWanted, ObjectsState, PodSeen, Step, SwitchReason, TemporaryPhase,
-    VolumePhase, WaitKind,
+    Change, Component, GroupSeen, GroupWanted, ObjectsState, PodSeen, Step, SwitchReason,
+    TemporaryPhase, VolumePhase, WaitKind,
 };
 use blocker::{Blocker, MoveError};
 use copy::{Progress, first_incomplete};
@@ -25,6 +25,9 @@ use std::cmp::Reverse;
 const LOG_PERCENT_MAX: i64 = 70;
 /// How long a requested replacement waits for a node for the temporary member.
 const ROOM_WITHIN_MILLIS: i64 = 60_000;
+/// What a move without a temporary member puts at risk.
+pub(crate) const IN_PLACE_LOSS: &str =
+    "the group has one copy fewer while each member copies the log";
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWanted) {
     let mut remaining = seen.members_to_move(wanted);
@@ -36,15 +39,25 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: 
         let is_master = seen.master() == Some(pod.ordinal);
         (serves, !pod.replace_asked, is_master, Reverse(pod.ordinal))
     });
+    let is_in_place = draft.observed.may_move_in_place(seen, wanted);
     let state = Move {
         draft,
         group: index,
         seen,
         wanted,
         remaining,
+        is_in_place,
     };
     let activity = match state.next() {
-        Next::Wait(blocker) => blocker.to_string(),
+        Next::Wait(blocker) => {
+            if matches!(blocker, Blocker::CannotRun { .. })
+                && !is_in_place
+                && let Some(change) = Change::move_in_place(seen, wanted)
+            {
+                draft.request(&change, IN_PLACE_LOSS);
+            }
+            blocker.to_string()
+        }
         Next::Step(step) => {
             let activity = step.to_string();
             if !draft.disturbs(index) {
@@ -116,6 +129,8 @@ struct Move<'a> {
     wanted: &'a GroupWanted,
     /// The members that have yet to move, in their order.
     remaining: Vec<&'a PodSeen>,
+    /// Whether it may go on without a temporary member.
+    is_in_place: bool,
 }
 
 impl Move<'_> {
@@ -146,7 +161,7 @@ impl Move<'_> {
             return Next::Wait(Blocker::Terminating(pod.name.clone()));
         }
         if !seen.is_blank(pod) {
-            if seen.temporary_ordinal().is_none() && !wanted.moves_in_place {
+            if seen.temporary_ordinal().is_none() && !self.is_in_place {
                 return self.add_temporary(pod);
             }
             let blocker = self.copy_blocker(pod.ordinal);
@@ -219,7 +234,7 @@ impl Move<'_> {
         // It may occupy the node that the last member needs.
         let is_unschedulable = |pod: &PodSeen| pod.is_broken() && pod.node.is_none();
         let is_in_the_way = is_empty || seen.pods.iter().any(is_unschedulable);
-        let leaves = (is_dispensable && is_useless) || (wanted.moves_in_place && is_in_the_way);
+        let leaves = (is_dispensable && is_useless) || (self.is_in_place && is_in_the_way);
         leaves.then_some(TemporaryPhase::Leaving)
     }
 

@@ -1,5 +1,6 @@
 //! Plans of whole lives of clusters, and of single situations.
 
+mod confirmations;
 mod day2;
 pub(crate) mod durability;
 mod ends;

@@ -3,6 +3,7 @@
 mod crossings;
 
 use super::*;
+use crate::model::consent::tests::consent;
 use crate::model::{Answer, BrokerSeen, GroupSeen, VolumePhase};
 
 const OLD: &str = "size: 20Gi";
@@ -384,4 +385,26 @@ fn the_volume_of_a_replica_that_is_removed_during_a_move_does_not_count_as_tempo
     run.pass(0);
     assert_eq!(run.group().temporary_ordinal(), Some(2));
     assert!(!run.group().is_scratch(&uids[2]));
+}
+
+#[test]
+fn without_room_a_token_allows_one_copy_fewer_for_that_move_only() {
+    let mut run = Run::of(PAIR).edit(FAST).without_room(2);
+    run.world.observed.cluster.consent = consent(1, "");
+    run.waits_for(10, "member 2 cannot run");
+    let token = run.pass(0).confirmations.remove(0).token;
+    run.world.observed.cluster.consent = consent(1, &token);
+    run.least = 1;
+    run.finish();
+    let moved = run.volumes();
+    member(&mut run.world, 1).replace_asked = true;
+    run.waits_for(10, "member 2 cannot run");
+    assert_eq!(run.volumes()[..moved.len()], moved);
+}
+
+#[test]
+fn a_group_without_replicas_is_not_offered_a_move_in_place() {
+    let mut run = Run::of("replicasPerGroup: 0").edit(FAST).without_room(1);
+    run.waits_for(10, "member 1 cannot run");
+    assert_eq!(run.pass(0).confirmations, []);
 }

@@ -1,19 +1,24 @@
-//! Holds back an edit after which brokers could not read their retained history, until an annotation confirms it.
+//! Holds back an edit after which brokers could not read their retained history, until it is confirmed.
 //!
 //! **Invariant:** the groups' files say which archive their brokers use. While the edit is held, those files and the
 //! pods stay as they are. A master that cannot list its history counts as having some.
 
+use super::manifest::Unconfirmed;
 use crate::live::addresses::file;
 use crate::live::masters::{master_address, undrained};
 use crate::live::objects::ClusterHandle;
+use crate::model::{Change, Consent};
+use crate::runtime::context::Context;
 use crate::spec::archive_keys::GIVE_UP;
 use rmq_admin::Part;
 use rmq_operator_api::keys::ANNOTATION_GIVE_UP_ARCHIVE;
-use rmq_operator_api::{Field, Problem, Reason};
+use rmq_operator_api::{PendingConfirmation, RocketMQCluster};
 use rmq_protocol::body::{HoldingKind, OtherReaders};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// Why the manifest's `archive`, or its absence, is not applied.
-pub(super) async fn problem(handle: ClusterHandle<'_>) -> Option<Problem> {
+pub(super) async fn unconfirmed(handle: ClusterHandle<'_>) -> Option<Unconfirmed> {
     for (index, url) in abandoned(handle) {
         let broker = handle.build().names().broker_name(index);
         let history = match retained_topic(handle, index).await {
@@ -30,12 +35,65 @@ pub(super) async fn problem(handle: ClusterHandle<'_>) -> Option<Problem> {
             "{broker} would lose access to {url}, {history}: {remedy}, or give that history up \
              with the annotation {ANNOTATION_GIVE_UP_ARCHIVE}={url}"
         );
-        return Some(Problem {
-            field: Field::Spec("archive".to_owned()),
-            reason: Reason::Program { says },
-        });
+        let mut request = request(handle, url);
+        request.loss = format!(
+            "{}; for example, {broker} loses access to it, {history}",
+            request.loss
+        );
+        return Some(Unconfirmed::new("archive", says, request));
     }
     None
+}
+
+/// Asks to give up an archive, for all groups.
+pub(super) fn request(handle: ClusterHandle<'_>, url: String) -> PendingConfirmation {
+    let loss = "messages that only this archive retains reach no consumer";
+    Consent::of_cluster(handle.cluster).request(&Change::GiveUpArchive { url }, loss)
+}
+
+/// The cluster with a current `status.givenUpArchives`, from which the brokers' files are built.
+///
+/// A broker refuses to start without its archive unless its file gives that up. So an entry that has reached a file
+/// outlasts its token until the cluster is stable, unless the manifest returns to that archive.
+pub(super) fn recorded<'a>(
+    mut cluster: Cow<'a, RocketMQCluster>,
+    context: &Context,
+) -> Cow<'a, RocketMQCluster> {
+    let consent = Consent::of_cluster(&cluster);
+    let before = cluster
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.given_up_archives);
+    if before.is_empty() && !consent.has_current_tokens() {
+        return cluster;
+    }
+    let handle = ClusterHandle {
+        context,
+        cluster: &cluster,
+    };
+    let is_approved = |url: &String| consent.approves(&Change::GiveUpArchive { url: url.clone() });
+    let mut urls = BTreeSet::new();
+    for index in undrained(handle) {
+        let pod = handle.build().names().broker_pod(index, 0);
+        let keys = file(handle, index, &pod).unwrap_or_default();
+        let wanted = handle.build().broker_keys(index, 0).remove("archiveUrl");
+        let is_under_way = |url: &String| before.contains(url) && wanted.as_ref() != Some(url);
+        let listed = keys
+            .get(GIVE_UP)
+            .into_iter()
+            .flat_map(|text| text.split(','))
+            .map(str::to_owned);
+        urls.extend(listed.filter(|url| is_approved(url) || is_under_way(url)));
+        urls.extend(keys.get("archiveUrl").cloned().filter(is_approved));
+    }
+    if !urls.iter().eq(before) {
+        cluster
+            .to_mut()
+            .status
+            .get_or_insert_default()
+            .given_up_archives = Vec::from_iter(urls);
+    }
+    cluster
 }
 
 /// The groups that would lose access to their archive without a confirmation, each with its URL.

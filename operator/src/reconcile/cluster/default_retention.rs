@@ -1,35 +1,49 @@
-//! Holds back a shorter `archive.retention` or `fileReservedTime` until an annotation confirms it.
+//! Holds back a shorter `archive.retention` or `fileReservedTime` until it is confirmed.
 //!
 //! **Invariant:** the groups' files say what their brokers were told, so the guard of the default needs no broker.
 //! That of the log asks them whether it would delete anything.
 
+use super::manifest::Unconfirmed;
 use crate::live::addresses::file;
 use crate::live::masters::masters;
 use crate::live::objects::ClusterHandle;
 use crate::model::units::timestamp;
-use crate::resources::default_retention::{shortens, shorter_log};
-use crate::resources::retention::{is_confirmed, parse, warning};
-use rmq_operator_api::{Field, Problem, Reason};
+use crate::model::{Change, Consent};
+use crate::resources::default_retention::{log_hours, shortens, shorter_log};
+use crate::resources::retention::{is_confirmed, loss, parse, spelled, warning};
 use rmq_protocol::{body::RetentionSource, retention::Retention};
 use rmq_types::{AgreedTime, Clock as _, SystemClock};
 
 /// Why the manifest's default retention is not applied, with what it would remove.
-pub(super) async fn problem(handle: ClusterHandle<'_>) -> Option<Problem> {
-    let Some(Shortening(next)) = unconfirmed(handle) else {
-        return log_problem(handle).await;
+pub(super) async fn unconfirmed(handle: ClusterHandle<'_>) -> Option<Unconfirmed> {
+    let Some(shortening) = shorter_default(handle) else {
+        return unconfirmed_log(handle).await;
     };
-    Some(worded(next, removed(handle, next).await))
+    Some(shortening.hold(handle, removed(handle, shortening.0).await))
 }
 
 /// The same without the number, for a caller that cannot reach the brokers.
-pub(super) fn problem_offline(handle: ClusterHandle<'_>) -> Option<Problem> {
-    Some(worded(unconfirmed(handle)?.0, None))
+pub(super) fn unconfirmed_offline(handle: ClusterHandle<'_>) -> Option<Unconfirmed> {
+    Some(shorter_default(handle)?.hold(handle, None))
 }
 
 /// A shorter default, or the removal of the default.
 struct Shortening(Option<Retention>);
 
-fn unconfirmed(handle: ClusterHandle<'_>) -> Option<Shortening> {
+impl Shortening {
+    fn change(&self) -> Change {
+        Change::ShortenDefaultRetention {
+            to: spelled(self.0),
+        }
+    }
+
+    fn hold(&self, handle: ClusterHandle<'_>, removed: Option<u64>) -> Unconfirmed {
+        let request = Consent::of_cluster(handle.cluster).request(&self.change(), &loss(removed));
+        Unconfirmed::new("archive.retention", warning(self.0, removed), request)
+    }
+}
+
+fn shorter_default(handle: ClusterHandle<'_>) -> Option<Shortening> {
     let spec = &handle.cluster.spec;
     let text = spec.archive.as_ref().and_then(|it| it.retention.as_ref());
     // Validation reports a text that is not valid.
@@ -39,24 +53,37 @@ fn unconfirmed(handle: ClusterHandle<'_>) -> Option<Shortening> {
         let wanted = spec.brokers.config_of(index);
         file(handle, index, &pod).is_some_and(|told| shortens(&told, next, &wanted))
     });
-    (is_shorter && !is_confirmed(&handle.cluster.metadata, next)).then_some(Shortening(next))
+    let shortening = Shortening(next);
+    let is_approved = is_confirmed(&handle.cluster.metadata, next)
+        || Consent::of_cluster(handle.cluster).approves(&shortening.change());
+    (is_shorter && !is_approved).then_some(shortening)
 }
 
-fn worded(next: Option<Retention>, removed: Option<u64>) -> Problem {
-    let says = warning(next, removed);
-    Problem {
-        field: Field::Spec("archive.retention".to_owned()),
-        reason: Reason::Program { says },
-    }
+/// A lower `fileReservedTime` of one group. It is held only if the group has older messages.
+pub(super) struct LowerLog {
+    next: Retention,
+    pub(super) hold: Unconfirmed,
 }
 
-async fn log_problem(handle: ClusterHandle<'_>) -> Option<Problem> {
+/// None if the value of group `index` is not lower, or is confirmed. One token covers all groups.
+pub(super) fn lower_log(handle: ClusterHandle<'_>, index: i32) -> Option<LowerLog> {
+    let brokers = &handle.cluster.spec.brokers;
+    let current = file(handle, index, &handle.build().names().broker_pod(index, 0))?;
+    let (next, says) = shorter_log(handle.cluster, &current, &brokers.config_of(index))?;
+    let hours = (0..brokers.groups)
+        .map(|group| log_hours(&brokers.config_of(group)))
+        .collect();
+    let change = Change::ShortenLogRetention { hours };
+    let consent = Consent::of_cluster(handle.cluster);
+    let request = consent.request(&change, "older log files are deleted, consumed or not");
+    let hold = Unconfirmed::new("brokers.config", says, request);
+    (!consent.approves(&change)).then_some(LowerLog { next, hold })
+}
+
+async fn unconfirmed_log(handle: ClusterHandle<'_>) -> Option<Unconfirmed> {
     let cluster = handle.cluster;
     for (index, master) in (0..).zip(masters(handle.context, cluster)) {
-        let pod = handle.build().names().broker_pod(index, 0);
-        let told = file(handle, index, &pod);
-        let wanted = cluster.spec.brokers.config_of(index);
-        let Some((next, says)) = told.and_then(|it| shorter_log(cluster, &it, &wanted)) else {
+        let Some(LowerLog { next, hold }) = lower_log(handle, index) else {
             continue;
         };
         // A group that does not respond may hold messages as old as the cluster.
@@ -72,9 +99,7 @@ async fn log_problem(handle: ClusterHandle<'_>) -> Option<Problem> {
         if oldest
             .is_some_and(|at| at < next.cutoff(AgreedTime::assumed(SystemClock.now().millis())))
         {
-            let field = Field::Spec("brokers.config".to_owned());
-            let reason = Reason::Program { says };
-            return Some(Problem { field, reason });
+            return Some(hold);
         }
     }
     None

@@ -9,8 +9,26 @@ use crate::observe::state_format;
 use crate::plan;
 use crate::runtime::context::Context;
 use crate::spec::{archive_keys, config_files, config_keys, ha_keys};
-use rmq_operator_api::{Field, ListenerSpec, Problem, Reason, RocketMQCluster};
+use rmq_operator_api::{
+    Field, ListenerSpec, PendingConfirmation, Problem, Reason, RocketMQCluster,
+};
 use std::borrow::Cow;
+
+/// An edit that holds the whole manifest back until it is confirmed.
+pub(super) struct Unconfirmed {
+    pub(super) problem: Problem,
+    pub(super) request: PendingConfirmation,
+}
+
+impl Unconfirmed {
+    pub(super) fn new(field: &str, says: String, request: PendingConfirmation) -> Self {
+        let problem = Problem {
+            field: Field::Spec(field.to_owned()),
+            reason: Reason::Program { says },
+        };
+        Self { problem, request }
+    }
+}
 
 /// What the manifest asks for.
 pub(crate) fn desired(handle: ClusterHandle<'_>) -> Desired {

@@ -54,6 +54,7 @@ impl Reconcile for RocketMQCluster {
     async fn reconcile(&self, context: &Context) -> Result<Again, ReconcileError> {
         let (named, missing) = Box::pin(catalog::resolve(self, context)).await?;
         let named = restore::recorded(config_files::merged(&named), context);
+        let named = archive_change::recorded(named, context);
         let (cluster, controllers) = with_controllers(&named, context);
         let handle = ClusterHandle {
             context,
@@ -61,8 +62,10 @@ impl Reconcile for RocketMQCluster {
         };
         let mut problems = problems(&named, context);
         problems.extend(missing);
-        problems.extend(Box::pin(default_retention::problem(handle)).await);
-        problems.extend(Box::pin(archive_change::problem(handle)).await);
+        let mut unconfirmed = Vec::new();
+        unconfirmed.extend(Box::pin(default_retention::unconfirmed(handle)).await);
+        unconfirmed.extend(Box::pin(archive_change::unconfirmed(handle)).await);
+        problems.extend(unconfirmed.iter().map(|edit| edit.problem.clone()));
         // Boxed, like the calls below, to keep the future of a reconcile small.
         let mut desired = Box::new(desired(handle));
         desired.controllers.target = controllers;
@@ -87,6 +90,8 @@ impl Reconcile for RocketMQCluster {
 
         let failed = execution.failed_changes().filter_map(Failure::as_wait);
         plan.waits.splice(0..0, failed);
+        plan.confirmations
+            .extend(unconfirmed.into_iter().map(|edit| edit.request));
         // Only the status needs the usage, so a master that does not report it delays no step.
         let teams = match desired.grants() {
             Some(_) => Box::pin(teams::statuses(handle)).await,

@@ -7,6 +7,8 @@ mod departure;
 
 use super::broker_object;
 use super::lifecycle::{BrokerResource, Report, Target};
+use crate::model::Consent;
+use crate::model::consent::Progress;
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
 use crate::resources::topic::{self, Placed, order};
 use crate::resources::{lite, retention};
@@ -56,6 +58,9 @@ impl BrokerResource for Topic {
 
         if let Some(why) = order.as_ref().and_then(|order| order.wait.clone()) {
             outcome.pending.push(why);
+            let request = order.as_ref().and_then(|order| order.request.clone());
+            outcome.confirmations.extend(request);
+            details.waits_for_order = true;
         } else {
             let is_due = LazyLock::new(|| target.context.figures.are_due(self));
             let departure = Departure {
@@ -118,11 +123,18 @@ impl BrokerResource for Topic {
             order: old.order.clone(),
             stored: None,
             lite_topics: None,
+            waits_for_order: false,
         });
         let mut ready = report.ready;
         if let Some(advice) = order::advice(self, &[]) {
             ready.message = format!("{}; {advice}", ready.message);
         }
+        let mut lists = old.order.iter().zip(&details.order);
+        let progress = if lists.any(|(before, now)| before.version != now.version) {
+            Progress::QueuesChanged
+        } else {
+            Progress::finished_if(report.outcome.is_applied() && !details.waits_for_order)
+        };
         let status = TopicStatus {
             managed_settings: report.outcome.managed(&old.managed_settings, &set),
             observed_generation: self.metadata.generation,
@@ -134,6 +146,8 @@ impl BrokerResource for Topic {
             order: details.order,
             stored: details.stored,
             lite_topics: details.lite_topics,
+            pending_confirmations: report.outcome.confirmations,
+            confirmation_round: Consent::of_topic(self).next_round(progress),
             conditions: vec![ready],
         };
         let besides_figures = TopicStatus {
@@ -158,6 +172,8 @@ pub(crate) struct Details {
     order: Option<TopicOrderStatus>,
     stored: Option<StoredStatus>,
     lite_topics: Option<i64>,
+    /// Whether the fixed list of queues is not yet as the spec says.
+    waits_for_order: bool,
 }
 
 /// What the masters at `holders` store of the topic.

@@ -3,11 +3,14 @@
 //! **Invariant:** the brokers carry a change out. This only asks for a list and reads how far they are, so it may end
 //! at any point, and asking for the current list again cancels a change that has not begun.
 
+use crate::model::{Change, Consent};
 use crate::resources::brokers::Host;
 use kube::ResourceExt as _;
 use rmq_admin::{AdminClient, OrderError, OrderPhase, OrderStatus, QueueCounts, TopicChange};
 use rmq_operator_api::keys::ANNOTATION_ALLOW_PAUSE;
-use rmq_operator_api::{ManagedMode, Topic, TopicOrderStatus, TopicSpec, TopicType};
+use rmq_operator_api::{
+    ManagedMode, PendingConfirmation, Topic, TopicOrderStatus, TopicSpec, TopicType,
+};
 use rmq_protocol::order::{ATTRIBUTE, is_kept};
 use rmq_types::TopicName;
 
@@ -34,6 +37,8 @@ pub struct Order {
     pub status: Option<OrderStatus>,
     /// Why the list is not yet as the spec says. No queue is taken away meanwhile.
     pub wait: Option<String>,
+    /// The confirmation that would end that wait.
+    pub(crate) request: Option<PendingConfirmation>,
 }
 
 impl Order {
@@ -116,13 +121,15 @@ impl Order {
         } else if let Some(host) = hosts.iter().find(is_closed) {
             return Ok(Some(format!("{} is not ready", host.broker)));
         }
-        let version = status.version.to_string();
-        let may_pause = topic.spec.allow_pause == Some(true)
-            || topic.annotations().get(ANNOTATION_ALLOW_PAUSE) == Some(&version);
-        match admin.change_order(name, &wanted, may_pause).await {
-            Err(pause @ OrderError::NeedsPause) => Ok(Some(format!(
-                "{pause}: set spec.allowPause, or the annotation {ANNOTATION_ALLOW_PAUSE}={version}"
-            ))),
+        let version = status.version;
+        let request = pause_request(topic, version, &wanted);
+        match admin.change_order(name, &wanted, request.is_none()).await {
+            Err(pause @ OrderError::NeedsPause) => {
+                self.request = request;
+                Ok(Some(format!(
+                    "{pause}: set spec.allowPause, or the annotation {ANNOTATION_ALLOW_PAUSE}={version}"
+                )))
+            }
             other => other.map(|now| Some(rmq_admin::order_text(&now))),
         }
     }
@@ -138,6 +145,41 @@ impl Order {
         });
         now.or_else(|| reported(topic).cloned())
     }
+}
+
+/// The confirmation that a change from this version of the list to `wanted` lacks, if it pauses producers.
+fn pause_request(topic: &Topic, version: u64, wanted: &QueueCounts) -> Option<PendingConfirmation> {
+    let consent = Consent::of_topic(topic);
+    let change = Change::PauseProducers {
+        topic: topic.topic_name().to_owned(),
+        version,
+        queues: wanted.clone(),
+    };
+    let may_pause = topic.spec.allow_pause == Some(true)
+        || topic.annotations().get(ANNOTATION_ALLOW_PAUSE) == Some(&version.to_string())
+        || consent.approves(&change);
+    let loss = "the sends of remoting producers are refused for up to 35 s";
+    (!may_pause).then(|| consent.request(&change, loss))
+}
+
+/// Pure: the confirmation that the list would need on these `hosts`, after an edit from `before` to `topic`.
+pub(crate) fn foresee(
+    topic: &Topic,
+    before: &Topic,
+    hosts: &[Host],
+) -> Option<PendingConfirmation> {
+    let order = reported(before).filter(|order| order.remoting_producers)?;
+    let count = before.spec.write_queues.unsigned_abs();
+    let list = order
+        .brokers
+        .iter()
+        .map(|broker| (broker.clone(), count))
+        .collect();
+    let wanted = wanted_list(hosts, &topic.spec, &list);
+    let is_managed =
+        topic.spec.managed == ManagedMode::Full && topic.spec.keep_order != Some(false);
+    pause_request(topic, order.version.cast_unsigned(), &wanted)
+        .filter(|_| is_managed && wanted != list)
 }
 
 pub(super) fn reported(topic: &Topic) -> Option<&TopicOrderStatus> {
@@ -192,6 +234,30 @@ mod tests {
         assert_eq!(wanted(&[0], &[]), list(&[1]));
         assert_eq!(wanted(&[0, 1], &[]), list(&[2]));
         assert_eq!(wanted(&[0, 1], &[0, 1]), list(&[]));
+    }
+
+    #[test]
+    fn the_foreseen_token_allows_the_pause_of_one_change_of_the_list() {
+        let mut topic = topic(json!({"cluster": "c"}));
+        topic.metadata.uid = Some("uid".to_owned());
+        let order =
+            json!({"version": 3, "brokers": ["broker-0", "broker-1"], "remotingProducers": true});
+        topic.status = serde_json::from_value(json!({"order": order})).unwrap();
+        let mut hosts = [0, 1].map(|index| Host {
+            index,
+            broker: format!("broker-{index}"),
+            address: None,
+            leaves: false,
+        });
+        assert_eq!(foresee(&topic, &topic, &hosts), None);
+        hosts[1].leaves = true;
+        let token = foresee(&topic, &topic, &hosts).unwrap().token;
+        topic
+            .annotations_mut()
+            .insert("rocketmq.rs/confirm".to_owned(), token);
+        assert_eq!(pause_request(&topic, 3, &list(&[0])), None);
+        assert!(pause_request(&topic, 4, &list(&[0])).is_some());
+        assert!(pause_request(&topic, 3, &list(&[1])).is_some());
     }
 
     #[test]

@@ -80,14 +80,16 @@ pub async fn apply(
     brokers: &dyn Brokers,
 ) -> Result<Placed, String> {
     let quota = QuotaWish::of_topic(topic)?;
+    let retention = RetentionWish::of_topic(topic)?;
+    let expiry = ExpiryWish::of(topic)?;
     let placement = Placement {
         topic,
         name,
         brokers,
         admin: brokers.admin(),
         quota: quota.as_ref(),
-        retention: RetentionWish::of_topic(topic)?,
-        expiry: ExpiryWish::of(topic)?,
+        retention: retention.as_ref(),
+        expiry: expiry.as_ref(),
     };
     Ok(Box::pin(placement.place_all()).await)
 }
@@ -100,8 +102,8 @@ struct Placement<'a> {
     brokers: &'a dyn Brokers,
     admin: &'a AdminClient,
     quota: Option<&'a QuotaWish>,
-    retention: Option<RetentionWish>,
-    expiry: Option<ExpiryWish>,
+    retention: Option<&'a RetentionWish>,
+    expiry: Option<&'a ExpiryWish>,
 }
 
 impl Placement<'_> {

@@ -58,3 +58,23 @@ async fn a_deletion_waits_for_a_group_that_is_down_and_names_it_unless_that_one_
         assert_eq!(object["metadata"]["finalizers"], json!([]), "{object}");
     }
 }
+
+#[tokio::test]
+async fn a_deletion_that_waits_for_a_group_ends_with_its_token() {
+    let mut start = World::new();
+    to_rest(&mut start).await;
+    for kind in [Kind::Topic, Kind::ConsumerGroup] {
+        let mut world = start.clone();
+        let waiting = deleted(world.clone(), kind).await;
+        let token = &waiting["status"]["pendingConfirmations"][0]["token"];
+        let annotations = json!({"rocketmq.rs/confirm": token});
+        world.put(
+            &path(kind, "second"),
+            json!({"metadata": {"annotations": annotations}}),
+        );
+        assert_eq!(
+            deleted(world, kind).await["metadata"]["finalizers"],
+            json!([])
+        );
+    }
+}

@@ -7,7 +7,13 @@ async fn foretold(world: &mut World) -> Preview {
     let (client, server) = mock::pair();
     let mut found = None;
     let look = async {
-        let told = Box::pin(preview(client, options(), ("mq", "shop"), None)).await;
+        let told = Box::pin(preview(
+            client,
+            options(),
+            ("mq", "shop"),
+            crate::run::Edit::default(),
+        ))
+        .await;
         found = Some(told.unwrap());
     };
     let writes = serve_all(world, server, usize::MAX, look).await;

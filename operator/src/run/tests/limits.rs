@@ -13,7 +13,7 @@ use rmq_protocol::retention::Retention;
 pub(super) struct Limits {
     pub(super) quotas: Quotas,
     has_topics: bool,
-    topics: BTreeMap<String, TopicConfig>,
+    pub(super) topics: BTreeMap<String, TopicConfig>,
 }
 
 impl Limits {
@@ -85,7 +85,7 @@ impl Limits {
     }
 }
 
-async fn scene(spec: &Value) -> Scene {
+pub(super) async fn scene(spec: &Value) -> Scene {
     let mut scene = Scene::new("Internal").await;
     scene.world.edit(spec);
     scene.settle().await;
@@ -96,7 +96,7 @@ async fn scene(spec: &Value) -> Scene {
 }
 
 /// Changes the object `second`, reconciles it, and returns its status.
-async fn edit(scene: &mut Scene, kind: Kind, change: Value) -> Value {
+pub(super) async fn edit(scene: &mut Scene, kind: Kind, change: Value) -> Value {
     let at = path(kind, "second");
     let object = json!({
         "apiVersion": "rocketmq.rs/v1alpha1", "kind": kind.to_string(),
@@ -112,7 +112,7 @@ fn confirming(value: &str) -> Value {
     json!({"metadata": {"annotations": {"rocketmq.rs/allow-retention": value}}})
 }
 
-fn retentions<'a>(scene: &'a Scene, topic: &str) -> [&'a str; 2] {
+pub(super) fn retentions<'a>(scene: &'a Scene, topic: &str) -> [&'a str; 2] {
     scene.brokers.each_ref().map(|broker| {
         let attributes = &broker.limits.topics[topic].attributes;
         attributes.get("retention").map_or("", String::as_str)

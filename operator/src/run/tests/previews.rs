@@ -1,7 +1,7 @@
 //! What is foretold of an edit of a cluster at rest.
 
 use super::*;
-use crate::run::{Preview, preview};
+use crate::run::{Edit, Preview, preview};
 
 /// The usual manifest with `spec` over it.
 fn manifest(spec: &Value) -> RocketMQCluster {
@@ -22,19 +22,21 @@ async fn at_rest(spec: &Value) -> World {
 }
 
 async fn foretold(world: &mut World, spec: &Value) -> Preview {
+    let edit = Edit {
+        cluster: Some(manifest(spec)),
+        ..Edit::default()
+    };
+    Box::pin(preview_of(world, edit)).await
+}
+
+pub(super) async fn preview_of(world: &mut World, edit: Edit) -> Preview {
     let (client, server) = mock::pair();
     let mut options = options();
     // The plugin does not know where the operator runs.
     options.site.operator_namespace = "mq".to_owned();
     let mut found = None;
     let look = async {
-        let told = Box::pin(preview(
-            client,
-            options,
-            ("mq", "shop"),
-            Some(manifest(spec)),
-        ))
-        .await;
+        let told = Box::pin(preview(client, options, ("mq", "shop"), edit)).await;
         found = Some(told.unwrap());
     };
     let writes = serve_all(world, server, usize::MAX, look).await;

@@ -4,10 +4,11 @@
 //! may not reach them. What is named is what would be written; the operator still waits where it must.
 
 mod changes;
+mod confirmations;
 mod moves;
 
-use super::catalog;
 use super::manifest::{desired, problems, with_controllers};
+use super::{archive_change, catalog, default_retention};
 use crate::build::owners::OwnersFile;
 use crate::build::{GroupFacts, Kind, Object, network};
 use crate::live::declared::in_force;
@@ -27,7 +28,8 @@ use rmq_operator_api::keys::{
     ANNOTATION_RESTART, LABEL_GROUP,
 };
 use rmq_operator_api::{
-    BrokerGroupStatus, MemberRole, Problem, RocketMQCluster, Topic, validate_change,
+    BrokerGroupStatus, ConsumerGroup, MemberRole, PendingConfirmation, Problem, RocketMQCluster,
+    Topic, validate_change,
 };
 use rmq_types::Timestamp;
 use std::collections::BTreeMap;
@@ -45,6 +47,17 @@ pub enum PreviewError {
     /// Figures cannot be kept.
     #[error("metrics: {0}")]
     Metrics(#[from] prometheus::Error),
+}
+
+/// The objects that would be applied. Those that it omits stay as they are.
+#[derive(Clone, Debug, Default)]
+pub struct Edit {
+    /// The cluster.
+    pub cluster: Option<RocketMQCluster>,
+    /// Its topics.
+    pub topics: Vec<Topic>,
+    /// Its consumer groups.
+    pub consumer_groups: Vec<ConsumerGroup>,
 }
 
 /// What would be done.
@@ -72,6 +85,8 @@ pub struct Preview {
     pub omits_teams: bool,
     /// The archives that groups would lose access to, by broker name. Nothing is applied while those retain history.
     pub abandoned_archives: BTreeMap<String, String>,
+    /// The confirmations that the edit may wait for, by the kind and name of the object that takes the token.
+    pub confirmations: BTreeMap<String, Vec<PendingConfirmation>>,
 }
 
 /// An object that would be written.
@@ -83,22 +98,22 @@ pub struct ObjectChange {
     pub field: Option<String>,
 }
 
-/// What would be done with `manifest`, or with the cluster as it stands there. `name` is namespace and
-/// name.
+/// What would be done with the cluster of this namespace and name after `edit`.
 pub async fn preview(
     client: Client,
     mut options: OperatorOptions,
     (namespace, name): (&str, &str),
-    manifest: Option<RocketMQCluster>,
+    mut edit: Edit,
 ) -> Result<Preview, PreviewError> {
     let stores = Stores::listed(client.clone(), namespace).await?;
     let old = stores.cluster(namespace, name);
-    let Some(mut cluster) = manifest.or_else(|| old.clone()) else {
+    let Some(mut cluster) = edit.cluster.take().or_else(|| old.clone()) else {
         return Err(PreviewError::NotFound(name.to_owned()));
     };
     cluster.metadata.namespace = Some(namespace.to_owned());
     if let Some(old) = &old {
-        cluster.metadata.uid.clone_from(&old.metadata.uid);
+        let is_edited = cluster.spec != old.spec;
+        confirmations::inherit(&mut cluster, old, is_edited);
         cluster.metadata.creation_timestamp = old.creation_timestamp();
         cluster.status.clone_from(&old.status);
         // An apply leaves what `kubectl annotate` has set: confirmations, and the last restart.
@@ -119,10 +134,6 @@ pub async fn preview(
     let (cluster, missing) = resolved(&cluster, &context).await;
     let mut found = problems(&cluster, &context);
     found.extend(missing);
-    found.extend(super::default_retention::problem_offline(ClusterHandle {
-        context: &context,
-        cluster: &cluster,
-    }));
     found.extend(old.iter().flat_map(|old| validate_change(old, &cluster)));
     if !found.is_empty() {
         return Ok(Preview {
@@ -145,7 +156,15 @@ pub async fn preview(
         None => None,
     };
     let mut preview = look(handle, old.as_ref());
-    Box::pin(moves::add(handle, &mut preview)).await;
+    let mut observed = Box::pin(crate::observe::volumes(handle)).await;
+    let desired = desired(handle);
+    confirmations::of_cluster(handle, &observed, &desired, &mut preview);
+    confirmations::of_topics(handle, &edit, &mut preview);
+    confirmations::of_consumer_groups(handle, &edit, &mut preview);
+    moves::add(handle, &mut observed, &desired, &mut preview);
+    preview
+        .problems
+        .extend(default_retention::unconfirmed_offline(handle).map(|hold| hold.problem));
     Ok(preview)
 }
 
@@ -185,7 +204,10 @@ async fn resolved(
         Err(error) => (cluster.clone(), Some(catalog::problem(error.to_string()))),
     };
     let recorded = crate::live::restore::recorded(merged(&cluster), context);
-    (recorded.into_owned(), missing)
+    (
+        archive_change::recorded(recorded, context).into_owned(),
+        missing,
+    )
 }
 
 /// Controllers stay as many as they are unless the manifest has a section for them.
@@ -282,7 +304,7 @@ fn look(handle: ClusterHandle<'_>, old: Option<&RocketMQCluster>) -> Preview {
         let names = handle.build().names();
         let gone = handle.cluster.spec.brokers.groups..old.spec.brokers.groups;
         preview.removed = gone.map(|index| names.broker_name(index)).collect();
-        let abandoned = super::archive_change::abandoned(handle).into_iter();
+        let abandoned = archive_change::abandoned(handle).into_iter();
         let named = abandoned.map(|(index, url)| (names.broker_name(index), url));
         preview.abandoned_archives = named.collect();
         let is_scaled = handle.cluster.spec.brokers.groups != old.spec.brokers.groups;

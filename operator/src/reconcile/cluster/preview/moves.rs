@@ -5,17 +5,18 @@
 use super::Preview;
 use crate::live::objects::ClusterHandle;
 use crate::model::units::sized;
-use crate::model::{Component, Servers, SyncStateSeen};
-use crate::observe;
+use crate::model::{Change, Component, Desired, Observed, Servers, SyncStateSeen};
 use crate::plan::moves;
-use crate::reconcile::cluster::manifest::desired;
 use crate::spec::ha_keys;
 
-pub(super) async fn add(handle: ClusterHandle<'_>, preview: &mut Preview) {
-    let mut observed = Box::pin(observe::volumes(handle)).await;
-    let desired = desired(handle);
+pub(super) fn add(
+    handle: ClusterHandle<'_>,
+    observed: &mut Observed,
+    desired: &Desired,
+    preview: &mut Preview,
+) {
     for component in [Component::NameServers, Component::Controllers] {
-        let Some(servers) = Servers::of(&observed, &desired, component) else {
+        let Some(servers) = Servers::of(observed, desired, component) else {
             continue;
         };
         for pod in servers.pods.iter().filter(|pod| servers.is_misplaced(pod)) {
@@ -28,12 +29,21 @@ pub(super) async fn add(handle: ClusterHandle<'_>, preview: &mut Preview) {
     for (index, wanted) in &desired.groups {
         let seen = observed.groups.entry(*index).or_default();
         seen.sync = (ha_keys::controllers(&handle.cluster.spec) > 0).then(SyncStateSeen::default);
+        let seen = &observed.groups[index];
         let status = handle.group(*index).and_then(|group| group.status);
         let members = status.unwrap_or_default().members.into_iter();
         let bytes = members.filter_map(|member| Some(member.log?.bytes())).max();
         let due = seen.members_to_move(wanted).len();
         if due > 0 {
-            let copies = due + usize::from(!wanted.moves_in_place);
+            let is_in_place = observed.may_move_in_place(seen, wanted);
+            if !is_in_place && let Some(change) = Change::move_in_place(seen, wanted) {
+                let request = observed
+                    .cluster
+                    .consent
+                    .request(&change, moves::IN_PLACE_LOSS);
+                preview.request(handle.cluster, [request]);
+            }
+            let copies = due + usize::from(!is_in_place);
             let length = bytes.map_or_else(|| "a log of unknown length".to_owned(), sized);
             let text = format!("to new volumes; copies: {copies}, each of {length}");
             let outcome = moves::check(seen, wanted, bytes.unwrap_or(0))

@@ -10,12 +10,13 @@
 //! room: those wait in memory, and the checkpoint with them.
 
 mod finish;
+mod queues;
 
 use std::{fs, io, ops::Range, sync::Arc};
 
 use rmq_protocol::message::{Record, record::RECORD_BYTES_MIN};
-use rmq_types::{CommitLogOffset, TopicName, light::is_light};
-use rustc_hash::{FxHashMap, FxHashSet};
+use rmq_types::CommitLogOffset;
+use rustc_hash::FxHashMap;
 
 use crate::{
     boot,
@@ -35,13 +36,7 @@ use crate::{
     light::Change,
     log::{self, Segment, walk},
     options::{RecoveryProgress, StoreListener, StoreOptions},
-    queue::{
-        Queue, Replayed,
-        files::{Files, QueueName},
-        load,
-        table::{QUEUES_MAX, Table},
-        unit::Unit,
-    },
+    queue::{Queue, Replayed, files::Files, table::Table, unit::Unit},
     storage::{Disk, DiskAction, is_full},
     tails::Tails,
 };
@@ -229,58 +224,6 @@ struct Pass {
 impl Recovery<'_> {
     fn log_min(&self) -> u64 {
         self.segments.first().map_or(0, |segment| segment.base)
-    }
-
-    /// `imported` says that Java's folders of light queues were read at an earlier start.
-    fn load_queues(&mut self, tails: Option<&Tails>, imported: bool) -> io::Result<()> {
-        let listed = tails.iter().flat_map(|tails| &tails.queues);
-        let hints: FxHashMap<_, _> = listed.map(|tail| ((&*tail.topic, tail.id), tail)).collect();
-        let listed_topics: FxHashSet<_> = hints.keys().map(|(topic, _)| *topic).collect();
-        // Queues lose their first files when log files expire.
-        let same_start = tails.is_some_and(|tails| tails.log_min == self.log_min());
-        for topic in fs::read_dir(self.table.files.dir())? {
-            let topic = topic?;
-            let name = topic.file_name();
-            let is_legal = |name: &&str| {
-                TopicName::check(name).is_ok() || rmq_types::light::check(name).is_ok()
-            };
-            let Some(name) = name.to_str().filter(is_legal) else {
-                continue;
-            };
-            let is_left_over = imported && is_light(name) && !listed_topics.contains(name);
-            if is_left_over || !topic.file_type()?.is_dir() {
-                continue;
-            }
-            for queue in fs::read_dir(topic.path())? {
-                let id = queue?.file_name();
-                let Some(queue_id) = id.to_str().and_then(|id| id.parse().ok()) else {
-                    continue;
-                };
-                if queue_id >= QUEUES_MAX {
-                    continue;
-                }
-                let hint = hints.get(&(name, queue_id)).copied();
-                let serial = self.table.next_serial();
-                let probe = QueueName {
-                    topic: name,
-                    queue_id,
-                    serial,
-                };
-                let next = hint.map(|hint| hint.next);
-                let mut loaded = load::load(&self.table.files, probe, self.trusted, next)?;
-                if let Some(hint) = hint.filter(|_| same_start && loaded.last_offset.is_some()) {
-                    // If its first files are gone, their entries are rebuilt when they are needed.
-                    loaded.min = loaded.min.min(hint.min);
-                }
-                loaded.skip_expired(&self.table.files, probe, self.log_min());
-                self.table.files.close(serial);
-                let queue = self.table.insert(name, queue_id, loaded);
-                if loaded.stale {
-                    self.stale.push(queue);
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Where the first walk must start so that queues which lost files are whole again.

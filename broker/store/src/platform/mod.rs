@@ -88,6 +88,23 @@ pub(crate) fn evict(file: &File, start: usize, len: usize) {
     let _ = (file, start, len);
 }
 
+/// Reads through this descriptor fetch only the pages that they need. Other systems decide that themselves.
+pub(crate) fn disable_read_ahead(file: &File) {
+    #[cfg(target_os = "linux")]
+    if is_native() {
+        let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::Random);
+    }
+    #[cfg(not(target_os = "linux"))]
+    let _ = file;
+}
+
+/// Gives the calling thread a fifteenth of a normal thread's share of a busy core. On other systems a priority
+/// belongs to the whole process.
+pub(crate) fn lower_thread_priority() {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::nice(12);
+}
+
 /// Whether a byte of a file can be read without waiting for the disk; true where the system cannot say.
 pub(crate) fn is_cached(file: &File, at: u64) -> bool {
     probe(file, at).unwrap_or_else(|| resident::in_file(file, at, 1))

@@ -119,6 +119,14 @@ impl Files {
         self.open_file(name, base, Kind::Entries)
     }
 
+    /// Opens a file without read-ahead, which would fill the page cache with the holes of every short queue.
+    pub(super) fn open_for_probes(&self, name: QueueName<'_>, base: u64) -> io::Result<()> {
+        if let Some(file) = self.reader(name, base)? {
+            crate::platform::disable_read_ahead(&file);
+        }
+        Ok(())
+    }
+
     fn open_file(
         &self,
         name: QueueName<'_>,

@@ -9,9 +9,12 @@ use std::{io, ops::Range};
 
 use super::{
     files::{Files, QueueName},
-    start::first_retained,
-    unit::UNIT,
+    start::{Block, first_retained},
+    unit::{UNIT, Unit},
 };
+
+/// Entries that are read on each side of a probe, because the next probes are mostly near it.
+const NEIGHBOURS: u64 = 16;
 
 /// What the files of a queue say.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,51 +65,38 @@ pub(crate) fn load(
         return Ok(Loaded::default());
     };
     let min = first / UNIT as u64;
-    let trusted = |index: u64| -> io::Result<bool> {
-        let unit = files.unit(name, index)?;
-        Ok(unit.is_some_and(|unit| unit.is_blank() || unit.end() <= below))
+    let mut block = Block::default();
+    let mut unit = |index: u64| -> io::Result<Option<Unit>> {
+        if !block.holds(index) {
+            let around = index.saturating_sub(NEIGHBOURS)..index + NEIGHBOURS;
+            block = files.block(name, index, around)?;
+        }
+        Ok(block.units_from(index).first().copied().flatten())
     };
     for (age, base) in bases.iter().rev().enumerate() {
+        files.open_for_probes(name, *base)?;
+        let mut trusted = |index: u64| -> io::Result<bool> {
+            Ok(unit(index)?.is_some_and(|unit| unit.is_blank() || unit.end() <= below))
+        };
         let start = base / UNIT as u64;
         if !trusted(start)? {
             continue;
         }
-        let end = start + files.file_units();
-        let mut low = start + 1;
-        if let Some(hint) = hint.filter(|hint| (low + 1..=end).contains(hint))
-            && trusted(hint - 1)?
-        {
-            low = hint;
-        }
-        // Most queues end near where they were seen, or are short: steps double from there.
-        let (mut high, mut stride) = (low, 1);
-        while high < end && trusted(high)? {
-            low = high + 1;
-            high = (high + stride).min(end);
-            stride *= 2;
-        }
-        while low < high {
-            let middle = low + (high - low) / 2;
-            if trusted(middle)? {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        let last = files.unit(name, low - 1)?.filter(|unit| !unit.is_blank());
-        let stale = age > 0 || behind(files, name, low)?;
+        let next = trusted_end(start..start + files.file_units(), hint, trusted)?;
+        let last = unit(next - 1)?.filter(|unit| !unit.is_blank());
+        let stale = age > 0 || behind(files, name, next)?;
         let Some(last) = last else {
             // Only fillers: the entries behind them are gone.
             return Ok(Loaded {
-                min: low,
-                next: low,
+                min: next,
+                next,
                 stale,
                 ..Loaded::default()
             });
         };
         return Ok(Loaded {
             min,
-            next: low,
+            next,
             last_offset: Some(last.offset),
             last_end: last.end(),
             stale,
@@ -119,6 +109,37 @@ pub(crate) fn load(
         stale: true,
         ..Loaded::default()
     })
+}
+
+/// The index behind the last trusted entry of a file whose first entry is trusted.
+fn trusted_end(
+    file: Range<u64>,
+    hint: Option<u64>,
+    mut trusted: impl FnMut(u64) -> io::Result<bool>,
+) -> io::Result<u64> {
+    let mut low = file.start + 1;
+    if let Some(hint) = hint.filter(|hint| (low + 1..=file.end).contains(hint))
+        && trusted(hint - 1)?
+    {
+        low = hint;
+    }
+    // Most queues end near where they were seen, or are short: steps double from there.
+    let mut high = low;
+    let mut stride = 1;
+    while high < file.end && trusted(high)? {
+        low = high + 1;
+        high = (high + stride).min(file.end);
+        stride *= 2;
+    }
+    while low < high {
+        let middle = low.midpoint(high);
+        if trusted(middle)? {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    Ok(low)
 }
 
 /// Whether anything was written at `index`, whole or in part.

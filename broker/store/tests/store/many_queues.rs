@@ -55,6 +55,26 @@ fn after_a_restart_the_first_pull_at_the_end_of_an_old_queue_reads_no_file() {
 }
 
 #[test]
+fn a_start_on_several_threads_finds_the_end_of_every_queue() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let length = |number: i64| 1 + number % 40;
+    for number in 0..150 {
+        for _ in 0..length(number) {
+            put(&store, &format!("T{number}"), 1, b"x");
+        }
+    }
+    store.shutdown().unwrap();
+    drop(store);
+    let (store, report) = open(dir.path());
+    assert_eq!(report.rebuilt_entries, 0);
+    for number in 0..150 {
+        let ends = store.next_queue_offsets(&format!("T{number}"));
+        assert_eq!(ends, [0, length(number)]);
+    }
+}
+
+#[test]
 fn the_digest_of_a_recent_record_reads_no_queue_file() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());

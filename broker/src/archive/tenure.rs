@@ -76,10 +76,11 @@ pub(super) fn stored_at(store: &MessageStore, offset: u64) -> Option<i64> {
 }
 
 impl<'a> Tenure<'a> {
-    /// `None` unless this broker is master or has no replicas, and during a migration.
+    /// `None` unless this broker is master or has no replicas, and during a migration. A tenure begins with a
+    /// snapshot, so it lets a new master's first sends go ahead.
     pub(super) fn begin(archive: &'a Archive) -> Option<Self> {
         let role = &archive.shared.role;
-        if role.is_migrating() {
+        if role.is_migrating() || archive.shared.master_has_head_start() {
             return None;
         }
         let (term, history) = if role.is_member() {

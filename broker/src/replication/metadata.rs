@@ -55,7 +55,6 @@ use before_log::take_ends;
 pub(super) use before_log::{OldEnds, prepare_to_follow};
 pub(crate) use rebuild::check_tables;
 pub(crate) use replay::replay;
-use table_copy::HeadStart;
 pub(crate) use table_copy::TableCopy;
 
 /// How often a master is asked that writes no changes: a Java broker, or one that follows a Java broker.
@@ -91,7 +90,6 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         return;
     };
     let mut ticked = Instant::now();
-    let mut head_start = HeadStart::default();
     loop {
         shared.process.tempo.tick(&mut ticked).await;
         // A member that is still finding its role or its tables does not rest.
@@ -103,9 +101,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if !replication.is_somebody() {
             continue;
         }
-        let topics = shared.tables.topics().len();
-        let may_copy = head_start.is_over(replication.epoch(), topics, ticked)
-            || replication.metadata.is_incomplete();
+        let may_copy = !shared.master_has_head_start() || replication.metadata.is_incomplete();
         if !replication.is_master()
             && may_copy
             && let Some((master, epoch)) = whom_to_ask(&shared.role, &replication)
@@ -143,7 +139,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             if replication.admits_progress() {
                 replicate_progress(&shared);
                 rebuild::replace_foreign_changes(&shared, &replication.metadata);
-                if replication.admits() && replicate(&shared) {
+                if replication.admits() && replicate(&shared) && !shared.master_has_head_start() {
                     rebuild::snapshot_if_due(&shared, &replication.metadata);
                 }
             } else if !replication.is_master() {

@@ -5,7 +5,7 @@
 //! | requests and responses | `request`, `answer`, `respond`, `gate`, `namespace` |
 //! | clients, their rights and quotas | `session`, `access`, `limits` |
 //! | metadata and its replication | `tables`, `readers`, `order`, `history`, `change_log`, `replicated`, `optional_table` |
-//! | this member's role, also during a migration | `role`, `capabilities`, `registrar` |
+//! | this member's role, also during a migration | `role`, `capabilities`, `registrar`, `head_start` |
 //! | reading queues | `elsewhere`, `retention`, `damage`, `cold`, `filter`, `light`, `cursor` |
 //! | appending | `commit`, `copy`, `own_fields`, `new_messages` |
 //! | running the features | `subsystem`, `work`, `scheduler`, `tempo`, `tally` |
@@ -28,6 +28,7 @@ mod damage;
 pub(crate) mod elsewhere;
 mod filter;
 mod gate;
+mod head_start;
 mod history;
 pub(crate) mod ledger;
 pub(crate) mod light;

@@ -10,7 +10,7 @@ use rmq_net::next_tick;
 use tokio::{sync::Notify, time::timeout_at};
 
 /// How long offsets may be ahead of the log, and a waiting request overdue.
-pub(crate) const TICK: Duration = Duration::from_millis(100);
+pub(super) const TICK: Duration = Duration::from_millis(100);
 pub(crate) const REST: Duration = Duration::from_secs(1);
 /// Quick ticks after a stir, which may come before the work that it announces.
 const QUICK_TICKS: u8 = 5;

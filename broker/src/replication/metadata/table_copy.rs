@@ -2,10 +2,7 @@
 //!
 //! **Invariant:** the log goes on while a copy is on its way, but installing it leaves no applied change undone.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
 
 use rmq_protocol::remoting::Command;
 use rmq_types::MasterEpoch;
@@ -14,28 +11,7 @@ use super::{
     AskError, CHANGES_FIELD, FOR_REPLICA_FIELD, OnDamage, ask_tables, take_changes,
     take_changes_before,
 };
-use crate::shared::{ReplicatedTable, Replication, Shared, change_log::Parts, tempo::TICK};
-
-/// Less than the copy itself takes.
-const HEAD_START_PER_TOPIC: Duration = Duration::from_micros(50);
-
-/// The time that a new master has for its first sends, before its replicas make it list large tables.
-#[derive(Default)]
-pub(super) struct HeadStart {
-    epoch: Option<MasterEpoch>,
-    until: Option<Instant>,
-}
-
-impl HeadStart {
-    /// The first master that this process sees has none: it is rarely new, and the tables may be old.
-    pub(super) fn is_over(&mut self, epoch: MasterEpoch, topics: usize, now: Instant) -> bool {
-        if self.epoch.replace(epoch).is_some_and(|last| last != epoch) {
-            self.until = Some(now + HEAD_START_PER_TOPIC * topics as u32);
-        }
-        // The caller asks once in a tick, and small tables must not wait for the next.
-        self.until.is_none_or(|until| until < now + TICK)
-    }
-}
+use crate::shared::{ReplicatedTable, Replication, Shared, change_log::Parts};
 
 /// The tables, and the offsets in the queue of changes before which they hold every change.
 pub(crate) struct TableCopy {
@@ -106,25 +82,5 @@ impl TableCopy {
             take_changes(shared, log, &mut taking, OnDamage::Wait)?;
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_new_master_with_many_topics_gets_a_head_start() {
-        let mut head_start = HeadStart::default();
-        let began = Instant::now();
-        let mut is_over = |epoch, topics, millis| {
-            let now = began + Duration::from_millis(millis);
-            head_start.is_over(MasterEpoch::new(epoch), topics, now)
-        };
-        assert!(is_over(1, 10_000, 0));
-        assert!(!is_over(2, 10_000, 0));
-        assert!(!is_over(2, 10_000, 300));
-        assert!(is_over(2, 10_000, 500));
-        assert!(is_over(3, 100, 500));
     }
 }

@@ -81,6 +81,8 @@ pub(crate) struct State {
     pub(crate) view: Option<View>,
     /// When this broker was master last.
     pub(crate) led_until: Option<Instant>,
+    /// When the view last went from one master's epoch to another's.
+    pub(crate) master_changed_at: Option<Instant>,
     /// It followed somebody since it started or was master.
     pub(crate) followed: bool,
     /// Its standing in the group across roles.
@@ -202,6 +204,7 @@ impl Replication {
             members: BTreeMap::new(),
             view: None,
             led_until: None,
+            master_changed_at: None,
             followed: false,
             membership,
             monitor: Monitor::new(options.master.sync_flush),

@@ -6,6 +6,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, SocketAddr},
     sync::atomic::Ordering,
+    time::Instant,
 };
 
 use rmq_store::MessageStore;
@@ -176,6 +177,10 @@ impl Replication {
             .as_ref()
             .is_none_or(|known| known.gives_way_to(&view))
         {
+            let known = state.view.as_ref().map(|known| known.epoch);
+            if known.is_some_and(|epoch| epoch > MasterEpoch::default() && epoch != view.epoch) {
+                state.master_changed_at = Some(Instant::now());
+            }
             state.view = Some(view);
             self.publish_exclusion(&state);
             self.wake.notify_one();

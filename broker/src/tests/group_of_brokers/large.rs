@@ -275,3 +275,16 @@ async fn a_new_master_writes_no_snapshot_while_that_of_the_last_one_is_recent() 
     switch_over(&group, 0).await;
     assert_eq!(snapshot(), Some(applied));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_change_of_master_begins_a_head_start_on_every_member_and_the_first_election_does_not() {
+    let group = pair().await;
+    let has_begun = |broker: &TestBroker| {
+        let member = broker.shared().role.member().unwrap();
+        member.state().master_changed_at.is_some()
+    };
+    assert!(!group.brokers.iter().any(has_begun));
+    switch_over(&group, 0).await;
+    let all_know = async || group.brokers.iter().all(has_begun);
+    eventually("every member notes the change", all_know).await;
+}

@@ -40,6 +40,10 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
     quiet(facts, &mut all);
     // Stopped brokers have yet to start with what was confirmed.
     let is_finished = all.is_true(T::Stable) && !facts.desired.hibernated;
+    // A broker forgets its former archive only when it has published to the new one.
+    let has_left_archives = archive.as_ref().is_none_or(|status| {
+        all.is_true(T::Archived) && status.source_may_be_deleted != Some(false)
+    });
     let consent = &facts.observed.cluster.consent;
     let conditions = all.finish();
     RocketMQClusterStatus {
@@ -78,7 +82,7 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
         selector: Some(facts.selector.to_owned()),
         pending_confirmations: facts.plan.confirmations.clone(),
         confirmation_round: consent.next_round(Progress::finished_if(is_finished)),
-        given_up_archives: if is_finished {
+        given_up_archives: if is_finished && has_left_archives {
             Vec::new()
         } else {
             previous.given_up_archives.clone()

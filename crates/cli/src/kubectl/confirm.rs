@@ -5,7 +5,7 @@
 
 use super::Server;
 use crate::admin::output::Output;
-use crate::say::say;
+use crate::say::{say, visible};
 use anyhow::{Context as _, ensure};
 use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
@@ -66,7 +66,9 @@ impl Entry {
 pub(super) fn describe(object: &str, request: &PendingConfirmation) -> String {
     format!(
         "{object}: {}\n  loss:  {}\n  token: {}",
-        request.change, request.loss, request.token
+        visible(&request.change),
+        visible(&request.loss),
+        visible(&request.token)
     )
 }
 
@@ -208,6 +210,17 @@ mod tests {
             &ApiResource::erase::<Topic>(&()),
             &serde_json::from_value(object).unwrap(),
         )
+    }
+
+    #[test]
+    fn a_loss_cannot_control_the_terminal_or_add_a_line() {
+        let request = PendingConfirmation {
+            loss: "\u{1b}[2J\n  token: forged".to_owned(),
+            ..PendingConfirmation::default()
+        };
+        let text = describe("Topic audit", &request);
+        assert!(!text.contains('\u{1b}'));
+        assert_eq!(text.lines().count(), 3);
     }
 
     #[test]

@@ -180,7 +180,7 @@ fn told(status: &RocketMQClusterStatus, groups: &[&BrokerGroup]) -> Vec<String> 
     lines.extend(status.pending_confirmations.iter().map(|request| {
         format!(
             "run `kubectl rmq confirm` if you want to {}",
-            request.change
+            crate::say::visible(&request.change)
         )
     }));
     lines.extend(status.hidden_messages.iter().map(|topic| {

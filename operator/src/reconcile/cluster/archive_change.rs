@@ -4,6 +4,7 @@
 //! pods stay as they are. A master that cannot list its history counts as having some.
 
 use super::manifest::Unconfirmed;
+use crate::build::config::Keys;
 use crate::live::addresses::file;
 use crate::live::masters::{master_address, undrained};
 use crate::live::objects::ClusterHandle;
@@ -60,11 +61,11 @@ pub(super) fn recorded<'a>(
     context: &Context,
 ) -> Cow<'a, RocketMQCluster> {
     let consent = Consent::of_cluster(&cluster);
-    let before = cluster
-        .status
-        .as_ref()
-        .map_or(&[][..], |status| &status.given_up_archives);
-    if before.is_empty() && !consent.has_current_tokens() {
+    let status = cluster.status.as_ref();
+    let before = status.map_or(&[][..], |status| &status.given_up_archives);
+    // After a restore of the namespace, only the files know what was given up.
+    let has_status = status.is_some_and(|status| status.observed_generation.is_some());
+    if has_status && before.is_empty() && !consent.has_current_tokens() {
         return cluster;
     }
     let handle = ClusterHandle {
@@ -76,15 +77,19 @@ pub(super) fn recorded<'a>(
     for index in undrained(handle) {
         let pod = handle.build().names().broker_pod(index, 0);
         let keys = file(handle, index, &pod).unwrap_or_default();
-        let wanted = handle.build().broker_keys(index, 0).remove("archiveUrl");
-        let is_under_way = |url: &String| before.contains(url) && wanted.as_ref() != Some(url);
+        let wanted = handle.build().broker_keys(index, 0);
+        let is_under_way = |url: &String| {
+            (before.contains(url) || !has_status) && wanted.get("archiveUrl") != Some(url)
+        };
         let listed = keys
             .get(GIVE_UP)
             .into_iter()
             .flat_map(|text| text.split(','))
             .map(str::to_owned);
         urls.extend(listed.filter(|url| is_approved(url) || is_under_way(url)));
-        urls.extend(keys.get("archiveUrl").cloned().filter(is_approved));
+        if !is_same_archive(&keys, &wanted) {
+            urls.extend(keys.get("archiveUrl").cloned().filter(is_approved));
+        }
     }
     if !urls.iter().eq(before) {
         cluster
@@ -96,6 +101,12 @@ pub(super) fn recorded<'a>(
     cluster
 }
 
+fn is_same_archive(file: &Keys, wanted: &Keys) -> bool {
+    ["archiveUrl", "archiveEndpoint"]
+        .into_iter()
+        .all(|key| file.get(key) == wanted.get(key))
+}
+
 /// The groups that would lose access to their archive without a confirmation, each with its URL.
 pub(super) fn abandoned(handle: ClusterHandle<'_>) -> Vec<(i32, String)> {
     let build = handle.build();
@@ -103,9 +114,7 @@ pub(super) fn abandoned(handle: ClusterHandle<'_>) -> Vec<(i32, String)> {
         let told = file(handle, index, &build.names().broker_pod(index, 0))?;
         let url = told.get("archiveUrl")?;
         let wanted = build.broker_keys(index, 0);
-        let stays = ["archiveUrl", "archiveEndpoint"]
-            .into_iter()
-            .all(|key| told.get(key) == wanted.get(key));
+        let stays = is_same_archive(&told, &wanted);
         let mut given_up = wanted.get(GIVE_UP).into_iter().flat_map(|it| it.split(','));
         if stays || given_up.any(|it| it.trim() == url) || !handle.group(index)?.status?.opened {
             return None;

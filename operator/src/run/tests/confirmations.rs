@@ -154,6 +154,50 @@ async fn an_archive_stays_given_up_through_another_edit_until_the_cluster_is_sta
     assert!(!files(&scene).contains("archiveGiveUp"));
 }
 
+/// A cluster with history in its archive.
+async fn archiving() -> Scene {
+    let archive = json!({"archive": {"url": "s3://old", "credentialsSecret": "keys"}});
+    let mut scene = limits::scene(&archive).await;
+    scene.brokers[1].hold(HoldingKind::History, 60);
+    scene
+}
+
+#[tokio::test]
+async fn a_token_that_meets_another_edit_does_not_give_up_the_archive_in_use() {
+    let mut scene = archiving().await;
+    let removal = json!({"archive": null});
+    let planned = plan_and_edit(&mut scene.clone().world, &cluster(), &removal).await;
+    confirm(&mut scene.world, &cluster(), &planned[0]);
+    let other = json!({"image": {"tag": "next"}});
+    edit(&mut scene.world, &cluster(), &other);
+    scene.pass(usize::MAX).await;
+    assert!(!files(&scene).contains("archiveGiveUp"));
+}
+
+#[tokio::test]
+async fn an_archive_stays_given_up_when_the_status_is_lost_during_the_rollout() {
+    let mut scene = archiving().await;
+    let removal = json!({"archive": null, "image": {"tag": "next"}});
+    let planned = plan_and_edit(&mut scene.world, &cluster(), &removal).await;
+    confirm(&mut scene.world, &cluster(), &planned[0]);
+    scene.pass(usize::MAX).await;
+    let restored = json!({"metadata": {"generation": 100}, "status": null});
+    scene.world.put(&cluster(), restored);
+    scene.pass(usize::MAX).await;
+    assert!(files(&scene).contains("archiveGiveUp"));
+}
+
+#[tokio::test]
+async fn an_archive_stays_given_up_while_its_successor_takes_no_uploads() {
+    let mut scene = archiving().await;
+    let moved = json!({"archive": {"url": "s3://new", "credentialsSecret": "missing"}});
+    let planned = plan_and_edit(&mut scene.world, &cluster(), &moved).await;
+    confirm(&mut scene.world, &cluster(), &planned[0]);
+    scene.settle().await;
+    assert_eq!(scene.status()["givenUpArchives"], json!(["s3://old"]));
+    assert!(files(&scene).contains("archiveGiveUp"));
+}
+
 #[tokio::test]
 async fn the_token_of_a_drain_does_not_cover_the_deletion_of_its_volumes() {
     let mut scene = limits::scene(&json!({})).await;

@@ -73,7 +73,8 @@ pub(super) fn of_cluster(
     for index in undrained(handle).split_off(&cluster.spec.brokers.groups) {
         let drains = scale_in.policy != ScaleInPolicy::Force && !scale_in.skip.contains(&index);
         if drains && let Some(group) = observed.groups.get(&index) {
-            let loss = "what is left in the group reaches no consumer";
+            let loss = "what is left in the group reaches no consumer \
+                        (optional: without this token, the group is drained first)";
             requests.push(consent.request(&Change::skip_drain(group, scale_in), loss));
         }
     }

@@ -37,10 +37,11 @@ pub(super) fn add(
         if due > 0 {
             let is_in_place = observed.may_move_in_place(seen, wanted);
             if !is_in_place && let Some(change) = Change::move_in_place(seen, wanted) {
-                let request = observed
-                    .cluster
-                    .consent
-                    .request(&change, moves::IN_PLACE_LOSS);
+                let loss = format!(
+                    "{} (optional: without this token, a temporary member is added)",
+                    moves::IN_PLACE_LOSS
+                );
+                let request = observed.cluster.consent.request(&change, &loss);
                 preview.request(handle.cluster, [request]);
             }
             let copies = due + usize::from(!is_in_place);

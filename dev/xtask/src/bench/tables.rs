@@ -129,12 +129,6 @@ const SECTIONS: &[Section] = &[
         &[CorePercent, AnonymousMib, Millis, TopicsPerSecond],
     ),
     (
-        "keepOrder",
-        "Topics that keep their order",
-        "One broker with `keep.order=true`, beside a build without that feature.",
-        &[MessagesPerSecond],
-    ),
-    (
         "lite",
         "Lite topics",
         "One broker. Java indexes a message after it has responded, so its sends leave out part of their cost.",
@@ -151,12 +145,6 @@ const SECTIONS: &[Section] = &[
         "The cost of durability",
         "A group of three. Latency is that of sends at a quarter of its highest rate.",
         &[MessagesPerSecond, P99Micros, PauseMillis],
-    ),
-    (
-        "health",
-        "The cost of watching health",
-        "A group of three, beside a build that does not detect [stalls](failures/stalls.md). Idle CPU includes NameServers and controllers.",
-        &[MessagesPerSecond, CorePercent],
     ),
     (
         "archive",

@@ -190,7 +190,7 @@ const KUBERNETES_CORE: Step = KUBERNETES.without_skips().with(&[
     (
         "E2E_PROMISES",
         "[readme],[replicas-ready],[failover-without-operator],[switchover],[roll-under-load],\
-         [topics-and-groups],[teams],[scale-in-order],[move-replace]",
+         [topics-and-groups],[teams],[scale-in-order],[move-replace],[confirmation]",
     ),
 ]);
 

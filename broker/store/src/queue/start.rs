@@ -140,12 +140,12 @@ mod tests {
         }
     }
 
-    fn record(index: u64) -> Option<Unit> {
-        Some(Unit {
+    fn record(index: u64) -> Unit {
+        Unit {
             offset: index * 100,
             size: 100,
             ..Unit::BLANK
-        })
+        }
     }
 
     /// The entries in `damaged` read as `found`.
@@ -154,7 +154,7 @@ mod tests {
             if damaged.contains(&index) {
                 found
             } else {
-                record(index)
+                Some(record(index))
             }
         })
     }
@@ -175,7 +175,7 @@ mod tests {
         for length in [1, 2, 6, 206] {
             for start in (217..1000).step_by(7) {
                 let damaged = start..start + length;
-                assert_eq!(first_with(&damaged, record(0)), 216, "{damaged:?}");
+                assert_eq!(first_with(&damaged, Some(record(0))), 216, "{damaged:?}");
                 assert_eq!(first_with(&damaged, None), 216, "{damaged:?}");
             }
         }
@@ -185,9 +185,9 @@ mod tests {
     fn zeroed_pages_that_end_inside_an_entry_hide_no_message() {
         for start in [100, 230, 400] {
             let first = first_of(|index| match index {
-                500 => record(0),
+                500 => Some(record(0)),
                 _ if (start..500).contains(&index) => None,
-                _ => record(index),
+                _ => Some(record(index)),
             });
             assert_eq!(first, start.min(216));
         }

@@ -68,7 +68,8 @@ impl ClusterHandle<'_> {
 
 /// The address that the configuration files of group `index` have for a Service.
 fn written_down(handle: ClusterHandle<'_>, index: i32, service: &str) -> Option<IpAddr> {
-    let (build, names) = (handle.build(), handle.build().names());
+    let build = handle.build();
+    let names = handle.build().names();
     let inside = build.advertised_from() == AdvertisedFrom::Service && !build.is_balanced();
     let (pod, key) = (0..handle.members(index)).find_map(|ordinal| {
         let pod = names.broker_pod(index, ordinal);
@@ -88,7 +89,8 @@ async fn restore(
     index: i32,
     object: &Object,
 ) -> Result<Option<Applied>, ApplyError> {
-    let (context, namespace) = (handle.context, handle.namespace());
+    let context = handle.context;
+    let namespace = handle.namespace();
 
     if object.kind != Kind::Service || handle.service(&object.name).is_some() {
         return Ok(None);

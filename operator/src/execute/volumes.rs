@@ -181,7 +181,8 @@ pub(super) async fn mark(
     group: i32,
     is_drained: bool,
 ) -> Result<(), ReconcileError> {
-    let (context, value) = (handle.context, is_drained.to_string());
+    let context = handle.context;
+    let value = is_drained.to_string();
     for (index, claim) in claims(handle) {
         if index == group && claim.annotations().get(ANNOTATION_DRAINED) != Some(&value) {
             let patch = json!({"metadata": {"annotations": {ANNOTATION_DRAINED: value}}});

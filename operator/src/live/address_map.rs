@@ -9,7 +9,8 @@ use rmq_net::dial::AddressMap;
 
 /// What the ConfigMap should hold.
 pub(crate) fn text(handle: ClusterHandle<'_>) -> String {
-    let (build, stores) = (handle.build(), &handle.context.stores);
+    let build = handle.build();
+    let stores = &handle.context.stores;
     let line = |index: i32, pod: &str, host: &str| {
         let ordinal = ordinal_of(pod)?;
         let direct = cluster_ip(&*handle.service(&build.client_service(index, ordinal))?)?;

@@ -35,7 +35,8 @@ pub(crate) fn named(pod: &Pod, name: &str) -> Result<String, String> {
 
 /// The ports with which the brokers' present pods were started.
 pub(crate) fn broker_ports(handle: ClusterHandle<'_>) -> BrokerPorts {
-    let (pods, mut ports) = (&handle.context.stores.pods, BrokerPorts::new());
+    let pods = &handle.context.stores.pods;
+    let mut ports = BrokerPorts::new();
     for pod in pods.of_cluster(handle.namespace(), &handle.cluster.name_any()) {
         if let Some(Ok(index)) = pod.labels().get(LABEL_GROUP).map(|index| index.parse())
             && let Some(port) = port_of(&pod, "remoting")
@@ -48,7 +49,8 @@ pub(crate) fn broker_ports(handle: ClusterHandle<'_>) -> BrokerPorts {
 
 /// The Services that lead to pods of group `index` with an earlier port: they stay as they are.
 pub(crate) fn still_used(handle: ClusterHandle<'_>, index: i32) -> BTreeSet<String> {
-    let (build, stores) = (handle.build(), &handle.context.stores);
+    let build = handle.build();
+    let stores = &handle.context.stores;
     let (names, label) = (build.names(), index.to_string());
     let kind_of = |name: &str| handle.service(name)?.spec.as_ref()?.type_.clone();
     let mut used = BTreeSet::new();

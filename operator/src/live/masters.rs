@@ -41,7 +41,8 @@ fn master(handle: ClusterHandle<'_>, index: i32) -> Master {
 
 /// Groups that have a `BrokerGroup` and may have messages.
 pub(crate) fn undrained(handle: ClusterHandle<'_>) -> BTreeSet<i32> {
-    let (stores, name) = (&handle.context.stores, handle.cluster.name_any());
+    let stores = &handle.context.stores;
+    let name = handle.cluster.name_any();
     let groups = stores.groups.of_cluster(handle.namespace(), &name);
     let undrained = groups.iter().filter_map(|group| {
         let group = group.0.as_ref().ok()?;

@@ -39,7 +39,8 @@ pub(crate) fn recorded<'a>(
     if stored.is_some_and(ClusterRestoreStatus::is_completed) {
         return given;
     }
-    let (stores, name) = (&handle.context.stores, cluster.name_any());
+    let stores = &handle.context.stores;
+    let name = cluster.name_any();
     let mut sets = stores.stateful_sets.of_cluster(handle.namespace(), &name);
     sets.retain(|set| set.labels().contains_key(LABEL_GROUP));
     let claims = stores.claims.of_cluster(handle.namespace(), &name);
@@ -73,7 +74,8 @@ fn has_data(claim: &PersistentVolumeClaim, cluster: &RocketMQCluster) -> bool {
 }
 
 fn recovered(handle: ClusterHandle<'_>, sets: &[Arc<StatefulSet>]) -> Option<ClusterRestoreStatus> {
-    let (names, mut record) = (handle.build().names(), ClusterRestoreStatus::default());
+    let names = handle.build().names();
+    let mut record = ClusterRestoreStatus::default();
     for (index, revision) in sets.iter().filter_map(|set| revision_of(set)) {
         let keys = file(handle, index, &names.broker_pod(index, 0));
         let mode = keys.as_ref().map(|keys| keys.get(RESTORE_MODE));

@@ -43,7 +43,8 @@ pub(crate) struct Servers<'a> {
 
 impl<'a> Servers<'a> {
     pub(crate) fn of(handle: ClusterHandle<'a>) -> Self {
-        let (stores, names) = (&handle.context.stores, handle.build().names());
+        let stores = &handle.context.stores;
+        let names = handle.build().names();
         let mut pods = stores.pods.of_cluster(names.namespace(), names.cluster());
         pods.retain(|pod| !is_over(pod) && ROLES.iter().any(|role| is_of(pod, *role)));
         let sets = stores
@@ -153,7 +154,8 @@ impl<'a> Servers<'a> {
     pub(crate) async fn refresh(&self, changed: &StoredSecret<'_>) {
         let patch =
             json!({"metadata": {"annotations": {ANNOTATION_CERTIFICATES: changed.version()}}});
-        let (context, namespace) = (self.handle.context, self.handle.namespace());
+        let context = self.handle.context;
+        let namespace = self.handle.namespace();
         for pod in &self.pods {
             match context
                 .writer

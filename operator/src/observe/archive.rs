@@ -37,7 +37,8 @@ struct Source {
 }
 
 pub(crate) async fn look(handle: ClusterHandle<'_>, observed: &Observed) -> ArchiveSeen {
-    let (spec, mut seen) = (&handle.cluster.spec, ArchiveSeen::default());
+    let spec = &handle.cluster.spec;
+    let mut seen = ArchiveSeen::default();
     if let Some(archive) = &spec.archive {
         let admin = handle.admin();
         let groups = (0..spec.brokers.groups).map(|index| uploads(handle, &admin, observed, index));

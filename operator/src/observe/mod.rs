@@ -102,7 +102,8 @@ pub(crate) async fn cluster(handle: ClusterHandle<'_>) -> Observed {
 
 impl Sight {
     fn of(handle: ClusterHandle<'_>) -> Self {
-        let (namespace, name) = (handle.namespace(), handle.cluster.name_any());
+        let namespace = handle.namespace();
+        let name = handle.cluster.name_any();
         let stores = &handle.context.stores;
         Self {
             now: SystemClock.now(),
@@ -136,10 +137,13 @@ async fn workloads(handle: ClusterHandle<'_>, sight: &Sight) -> Observed {
 }
 
 async fn seen(handle: ClusterHandle<'_>) -> Observed {
-    let (context, cluster, sight) = (handle.context, handle.cluster, Sight::of(handle));
+    let context = handle.context;
+    let cluster = handle.cluster;
+    let sight = Sight::of(handle);
     let found = Box::pin(workloads(handle, &sight)).await;
     let mut groups = found.groups;
-    let (controllers, names) = (controllers_to_ask(handle), names_of(&groups));
+    let controllers = controllers_to_ask(handle);
+    let names = names_of(&groups);
     let addresses = handle.build().names().name_server_addresses();
     let admin = handle.identified_admin().await;
     let name_servers = addresses
@@ -206,7 +210,8 @@ async fn seen(handle: ClusterHandle<'_>) -> Observed {
 }
 
 fn shared(handle: ClusterHandle<'_>, sight: &Sight) -> ClusterSeen {
-    let (cluster, build) = (handle.cluster, handle.build());
+    let cluster = handle.cluster;
+    let build = handle.build();
     ClusterSeen {
         uid: cluster.uid().unwrap_or_default(),
         consent: Consent::of_cluster(cluster),
@@ -262,7 +267,8 @@ async fn proxies(handle: ClusterHandle<'_>, sight: &Sight) -> ProxiesSeen {
 
 /// Groups that shall be there, and groups of which anything is left.
 fn indexes(handle: ClusterHandle<'_>, sight: &Sight) -> BTreeSet<i32> {
-    let (namespace, name) = (handle.namespace(), handle.cluster.name_any());
+    let namespace = handle.namespace();
+    let name = handle.cluster.name_any();
     let mut found: BTreeSet<i32> = (0..handle.cluster.spec.brokers.groups).collect();
     let of_groups = handle.context.stores.groups.of_cluster(namespace, &name);
     found.extend(

@@ -74,7 +74,8 @@ pub(super) async fn refresh(
     if !drains && groups.len() < 2 {
         return None;
     }
-    let (memory, cluster) = (&handle.context.readers, key(handle.cluster));
+    let memory = &handle.context.readers;
+    let cluster = key(handle.cluster);
     let mut remembered = memory.0.lock().get(&cluster).cloned().unwrap_or_default();
     let names = Arc::new(names(groups));
     if !drains && names == remembered.names {

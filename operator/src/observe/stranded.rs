@@ -17,7 +17,8 @@ pub(super) async fn judge(
     pod: &Pod,
     (component, group): (Component, Option<i32>),
 ) -> Option<bool> {
-    let (spec, stores) = (&handle.cluster.spec, &handle.context.stores);
+    let spec = &handle.cluster.spec;
+    let stores = &handle.context.stores;
     let template = match component {
         Component::Broker => spec.brokers.pod_template.as_deref(),
         Component::Controller => spec.controller.as_ref()?.pod_template.as_deref(),

@@ -48,7 +48,9 @@ impl BrokerResource for User {
         name: &String,
         target: &Target<'_>,
     ) -> Result<(Outcome, Option<i64>), NotApplied> {
-        let (handle, admin, now) = (target.handle(), &target.admin, now());
+        let handle = target.handle();
+        let admin = &target.admin;
+        let now = now();
         let mut credentials = Box::pin(Credentials::provide(self, handle)).await?;
         ensure_access_control(handle)?;
         // A mistake in the permissions or a lost password Secret must not keep a user from being disabled.
@@ -215,7 +217,8 @@ async fn connection(user: &User, handle: ClusterHandle<'_>) -> Result<Files, Sec
     if user.spec.cluster_namespace.is_none() {
         return Ok(Files::new());
     }
-    let (build, cluster) = (handle.build(), handle.cluster);
+    let build = handle.build();
+    let cluster = handle.cluster;
     let of_proxy = || cluster.spec.proxy.clone()?.tls?.secret_ref;
     let custom = [build.security().tls.secret_ref, of_proxy()];
     let mut secrets = vec![build.names().ca_cert_secret()];

@@ -131,7 +131,8 @@ pub(super) fn abandoned(handle: ClusterHandle<'_>) -> Vec<(i32, String)> {
 
 /// The first topic that has history in a group.
 async fn retained_topic(handle: ClusterHandle<'_>, index: i32) -> Result<Option<String>, String> {
-    let (address, others) = (master_address(handle, index)?, OtherReaders::default());
+    let address = master_address(handle, index)?;
+    let others = OtherReaders::default();
     let admin = handle.identified_admin().await;
     let holdings = admin.holdings_at(&address, Part::Broker, &others).await;
     let mut items = holdings

@@ -107,7 +107,8 @@ async fn unconfirmed_log(handle: ClusterHandle<'_>) -> Option<Unconfirmed> {
 
 /// None unless every master reports its number.
 async fn removed(handle: ClusterHandle<'_>, next: Option<Retention>) -> Option<u64> {
-    let (admin, mut sum) = (handle.admin(), 0_u64);
+    let admin = handle.admin();
+    let mut sum = 0_u64;
     for master in masters(handle.context, handle.cluster) {
         let address = master.address.ok()?;
         let preview = admin.preview_retention_at(&address, None, next).await;

@@ -18,7 +18,8 @@ pub(crate) async fn write(
     handle: ClusterHandle<'_>,
     pass: &Pass<'_>,
 ) -> Result<(), ReconcileError> {
-    let (context, cluster) = (handle.context, handle.cluster);
+    let context = handle.context;
+    let cluster = handle.cluster;
     let selector = selector(handle);
     let names = handle.build().names();
     let proxy = cluster.spec.proxy.as_ref().map(|_| names.proxy_host());

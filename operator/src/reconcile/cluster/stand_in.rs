@@ -101,7 +101,8 @@ fn movable_services(handle: ClusterHandle<'_>, index: i32, ordinal: i32) -> Vec<
 }
 
 pub(crate) async fn check(handle: ClusterHandle<'_>, losses: &mut Losses) {
-    let (cluster, names) = (handle.cluster, handle.build().names());
+    let cluster = handle.cluster;
+    let names = handle.build().names();
     let controllers = handle.controller_addresses();
     if controllers.is_empty() {
         return;
@@ -129,7 +130,8 @@ async fn check_group(
     info: &ReplicasInfo,
     losses: &mut Losses,
 ) -> Result<(), ApplyError> {
-    let (build, ordinals) = (handle.build(), 0..handle.members(index));
+    let build = handle.build();
+    let ordinals = 0..handle.members(index);
     let services = |ordinal| movable_services(handle, index, ordinal);
     let pod = |ordinal| build.names().broker_pod(index, ordinal);
     let listed = || (info.in_sync_replicas.iter()).chain(&info.not_in_sync_replicas);
@@ -206,7 +208,8 @@ fn is_in_service(handle: ClusterHandle<'_>, pod: &str) -> bool {
 /// Whether the Service's load balancer has the pod itself as its target, as a readiness gate shows. Registering
 /// a target takes longer than a stand-in lasts, and the member would have to be registered again afterwards.
 fn registers_pod(handle: ClusterHandle<'_>, service: &str, pod: &str) -> bool {
-    let (service, pod) = (handle.service(service), handle.pod(pod).ok());
+    let service = handle.service(service);
+    let pod = handle.pod(pod).ok();
     let kind = service.and_then(|service| service.spec.as_ref()?.type_.clone());
     let gates = pod.and_then(|pod| Some(pod.spec.as_ref()?.readiness_gates.as_ref()?.len()));
     kind.as_deref() == Some("LoadBalancer") && gates.is_some_and(|count| count > 0)

@@ -28,10 +28,12 @@ pub(super) async fn work(
     context: &Context,
     cluster: &RocketMQCluster,
 ) -> Standing {
-    let (spec, handle) = (&operation.spec, ClusterHandle { context, cluster });
+    let spec = &operation.spec;
+    let handle = ClusterHandle { context, cluster };
     let index = spec.group.unwrap_or_default();
     let name = cluster.spec.brokers.broker_name(index);
-    let (admin, members) = (handle.identified_admin().await, members(handle, index));
+    let admin = handle.identified_admin().await;
+    let members = members(handle, index);
     let group = admin.group_migration(&name, &members, None).await;
     let status = match &group.report {
         Report::Given(status) => status,
@@ -88,7 +90,8 @@ pub(super) async fn work(
 
 /// Where the pods of a group listen.
 fn members(handle: ClusterHandle<'_>, index: i32) -> Vec<String> {
-    let (pods, label) = (&handle.context.stores.pods, index.to_string());
+    let pods = &handle.context.stores.pods;
+    let label = index.to_string();
     let mut pods = pods.of_cluster(handle.namespace(), &handle.cluster.name_any());
     pods.retain(|pod| {
         is_of(pod, Component::Broker) && pod.labels().get(LABEL_GROUP) == Some(&label)

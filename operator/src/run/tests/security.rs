@@ -97,7 +97,8 @@ impl Rig {
             let (client, server) = mock::pair();
             let context = &context(client, &self.world);
             let cluster = &context.stores.cluster("mq", "shop").unwrap();
-            let (handle, mut seen) = (ClusterHandle { context, cluster }, None);
+            let handle = ClusterHandle { context, cluster };
+            let mut seen = None;
             let work = Box::pin(async {
                 seen = reconcile(handle, &desired(handle)).await.unwrap();
                 if seen.is_some() {

@@ -89,7 +89,8 @@ pub(super) fn deleted(
 ) -> Vec<String> {
     let groups = (0..handle.cluster.spec.brokers.groups).filter_map(|at| handle.group(at)?.uid());
     let owners: Vec<String> = groups.chain(handle.cluster.uid()).collect();
-    let (stores, cluster) = (&handle.context.stores, handle.cluster.name_any());
+    let stores = &handle.context.stores;
+    let cluster = handle.cluster.name_any();
     let unlisted = earlier.iter().filter(|object| !is_listed(object.kind));
     let mut there: Vec<_> = unlisted
         .map(|object| (object.kind, object.name.clone()))

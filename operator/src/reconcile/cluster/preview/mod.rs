@@ -231,7 +231,8 @@ fn secured(mut cluster: RocketMQCluster, context: &Context) -> RocketMQCluster {
 
 /// Why the operator does nothing of the manifest, by what is known of the brokers' pods.
 fn held(handle: ClusterHandle<'_>) -> Option<String> {
-    let (stores, namespace) = (&handle.context.stores, handle.namespace());
+    let stores = &handle.context.stores;
+    let namespace = handle.namespace();
     let name = handle.cluster.name_any();
     let mut observed = Observed::default();
     for group in stores.groups.of_cluster(namespace, &name) {
@@ -350,7 +351,8 @@ fn objects(handle: ClusterHandle<'_>) -> Vec<Object> {
 
 /// Pods of a set in the order of a roll: the master last.
 fn pods_of(handle: ClusterHandle<'_>, set: &str) -> Vec<String> {
-    let (namespace, name) = (handle.namespace(), handle.cluster.name_any());
+    let namespace = handle.namespace();
+    let name = handle.cluster.name_any();
     let stores = &handle.context.stores;
     let mut pods: Vec<String> = stores
         .pods

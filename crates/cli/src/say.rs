@@ -40,6 +40,14 @@ pub(crate) fn visible_lines(text: &str) -> String {
     escape_except(text, &['\n', '\t'])
 }
 
+/// Asks a question at the terminal. Only "yes" agrees.
+pub(crate) fn user_agrees(question: &str) -> anyhow::Result<bool> {
+    say!("{question}");
+    let line = std::io::stdin().lines().next().transpose();
+    let line = line.context("cannot read the confirmation")?;
+    Ok(line.is_some_and(|line| line.trim() == "yes"))
+}
+
 fn escape_except(text: &str, kept: &[char]) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {

@@ -121,13 +121,8 @@ fn warn_of(cut_off: &BTreeSet<String>) {
 /// Fails unless the person agrees.
 fn confirm(remains: &Remains) -> anyhow::Result<()> {
     let loss = (!remains.is_clear()).then(|| format!("this gives up {remains}. "));
-    say!("{}Type yes to continue:", loss.unwrap_or_default());
-    let line = stdin().lines().next().transpose();
-    let line = line.context("cannot read the confirmation")?;
-    ensure!(
-        line.is_some_and(|it| it.trim() == "yes"),
-        "nothing was changed"
-    );
+    let question = format!("{}Type yes to continue:", loss.unwrap_or_default());
+    ensure!(crate::say::user_agrees(&question)?, "nothing was changed");
     Ok(())
 }
 

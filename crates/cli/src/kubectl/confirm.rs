@@ -5,7 +5,7 @@
 
 use super::Server;
 use crate::admin::output::Output;
-use crate::say::{say, visible};
+use crate::say::{say, user_agrees, visible};
 use anyhow::{Context as _, ensure};
 use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
@@ -85,7 +85,8 @@ pub(super) async fn run(server: &Server, args: &ConfirmArgs) -> anyhow::Result<(
     for mut entry in entries {
         if args.tokens.is_empty() {
             args.output.answer(&entry, Entry::text)?;
-            if entry.confirmed || !asks || !ask()? {
+            let question = "Type yes to confirm, or press Enter to leave it waiting:";
+            if entry.confirmed || !asks || !user_agrees(question)? {
                 continue;
             }
         }
@@ -96,15 +97,6 @@ pub(super) async fn run(server: &Server, args: &ConfirmArgs) -> anyhow::Result<(
         args.output.answer(&entry, Entry::text)?;
     }
     Ok(())
-}
-
-fn ask() -> anyhow::Result<bool> {
-    say!("Type yes to confirm, or press Enter to leave it waiting:");
-    let mut line = String::new();
-    stdin()
-        .read_line(&mut line)
-        .context("cannot read the confirmation")?;
-    Ok(line.trim() == "yes")
 }
 
 /// The entries with these tokens, or all if none is named.

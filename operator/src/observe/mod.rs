@@ -28,6 +28,7 @@ use crate::apply::ApplyError;
 use crate::build::HTTP_PORT_NAME;
 use crate::build::labels::Component as BuildComponent;
 use crate::live::addresses::{broker_address, named};
+use crate::live::kept_volumes::Contents;
 use crate::live::objects::{ClusterHandle, Made};
 use crate::live::workloads::{claim_template, is_of, is_over, ordinal_of, socket_text};
 use crate::live::{kept_volumes, scheduling, topics};
@@ -47,7 +48,7 @@ use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::keys::{
-    ANNOTATION_CORDON, ANNOTATION_DRAINED, ANNOTATION_REPLACED_POD, FINALIZER_CLUSTER, LABEL_GROUP,
+    ANNOTATION_CORDON, ANNOTATION_REPLACED_POD, FINALIZER_CLUSTER, LABEL_GROUP,
 };
 use rmq_operator_api::{AdvertisedFrom, BrokerGroup};
 use rmq_types::{BrokerName, Clock as _, SystemClock, Timestamp};
@@ -303,11 +304,12 @@ async fn group(handle: ClusterHandle<'_>, sight: &Sight, index: i32) -> GroupSee
     let label = index.to_string();
     let is_of = |labels: &BTreeMap<String, String>| labels.get(LABEL_GROUP) == Some(&label);
     let set = set(handle, sight, Component::Group(index)).await;
-    let (mut volumes, mut older_disks) = (BTreeMap::new(), false);
+    let mut volumes = BTreeMap::new();
+    let mut older_disks = false;
     for claim in sight.claims.iter().filter(|claim| is_of(claim.labels())) {
         // A restore gives all objects the same age.
-        older_disks |= match claim.annotations().get(ANNOTATION_DRAINED) {
-            Some(drained) => drained != "true",
+        older_disks |= match Contents::of(claim) {
+            Some(contents) => contents != Contents::Drained,
             None => is_older(claim, object.as_ref()),
         };
         if let Some(ordinal) = ordinal_of(&claim.name_any()) {

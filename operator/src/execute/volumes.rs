@@ -50,12 +50,10 @@ impl Executor<'_> {
         let size = ByteQuantity::of(bytes).to_string();
         let mut patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
         let volume = self.observed.volumes().find(|volume| volume.name == claim);
-        if let Some((volume, set)) = volume.zip(component.set(self.observed))
-            && bytes < volume.requested
+        let set = component.set(self.observed);
+        if let Some((volume, wanted)) = volume.zip(self.desired.storage(component))
+            && let Some(origin) = volume.origin_after_request(set, wanted, bytes)
         {
-            // The volume never had the size that is taken back.
-            let mut origin = volume.origin(set);
-            origin.bytes = bytes;
             patch["metadata"] =
                 json!({"annotations": {ANNOTATION_MADE_FOR: json!(origin).to_string()}});
         }

@@ -73,11 +73,33 @@ impl VolumeSeen {
         origin
     }
 
+    /// The origin to record with a request for `bytes`, unless it stays. The manifest's size counts from the moment that
+    /// it is requested, because the next edit may come before a claim template has it. Automatic growth never counts.
+    pub(crate) fn origin_after_request(
+        &self,
+        set: Option<&SetSeen>,
+        wanted: &Storage,
+        bytes: u64,
+    ) -> Option<Storage> {
+        let origin = self.known_origin(set)?;
+        if bytes < self.requested {
+            // The volume never had the size that is taken back.
+            return Some(Storage { bytes, ..origin });
+        }
+        let bytes = bytes.min(wanted.bytes);
+        (bytes > origin.bytes).then_some(Storage { bytes, ..origin })
+    }
+
+    /// Its origin, also while the StatefulSet is being recreated.
+    fn known_origin(&self, set: Option<&SetSeen>) -> Option<Storage> {
+        set.map(|set| self.origin(set))
+            .or_else(|| self.made_for.clone())
+    }
+
     /// Whether only a new volume can be what is `wanted`.
     #[must_use]
     pub fn is_outdated(&self, set: Option<&SetSeen>, wanted: &Storage) -> bool {
-        let origin = set.map(|set| self.origin(set));
-        origin.or(self.made_for.clone()).is_some_and(|origin| {
+        self.known_origin(set).is_some_and(|origin| {
             (origin.class != wanted.class && !self.has_class_of(set, wanted))
                 || (self.requests_too_much(&origin, wanted) && !self.can_lower_to(wanted.bytes))
                 || self.is_stale_request(set, wanted)

@@ -406,6 +406,23 @@ fn a_class_that_binds_at_once_in_the_zone_of_the_group_is_no_obstacle() {
 }
 
 #[test]
+fn a_mistyped_size_is_taken_back_after_any_step_of_the_expansion() {
+    for steps in 1..=6 {
+        let mut platform = Platform::default();
+        let driver = platform.drivers.entry(DEFAULT_CLASS.to_owned());
+        driver.or_default().growth = Growth::UpTo(MAX_BYTES);
+        let mut run = Run::new(platform, 1);
+        assert_eq!(run.rest(), None);
+        run.edit(Edit::Size(BROKERS, 1024 * MAX_BYTES));
+        for _ in 0..steps {
+            run.pass(6_000, 1);
+        }
+        run.edit(Edit::Size(BROKERS, MAX_BYTES));
+        assert_eq!(run.rest(), None, "after {steps} steps");
+    }
+}
+
+#[test]
 fn an_offline_expansion_restarts_the_replica_and_then_the_former_master() {
     let mut platform = Platform::default();
     platform

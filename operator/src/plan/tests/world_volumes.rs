@@ -45,8 +45,11 @@ impl World {
                         matches!(volume.expansion, Expansion::Refused(_)),
                         "a request shrinks"
                     );
-                    let origin = volume.origin(set.as_ref().unwrap());
-                    volume.made_for.insert(origin).bytes = *bytes;
+                }
+                if let Some(wanted) = desired.storage(step.component())
+                    && let Some(origin) = volume.origin_after_request(set.as_ref(), wanted, *bytes)
+                {
+                    volume.made_for = Some(origin);
                 }
                 volume.requested = *bytes;
             }

@@ -4,7 +4,9 @@
 //! StatefulSet finds the claim by its name and makes none of its own.
 
 use super::cluster::KubeCluster;
+use super::command::until;
 use super::docker::docker;
+use super::rocketmq::CHANGE;
 use anyhow::Context as _;
 
 /// Its bytes. What a broker takes ahead of its first messages is less than half.
@@ -90,15 +92,25 @@ spec:
 
     /// Fills it with a file that is not the broker's.
     pub(super) fn fill(&self) -> anyhow::Result<()> {
+        let file = self.file();
+        until(CHANGE, "the disk is full", || {
+            let free = self.free_bytes()?;
+            let bytes = free.checked_sub(LEFT).filter(|bytes| *bytes > 0);
+            let bytes = bytes.context("it is full already")?.to_string();
+            match docker(&["exec", &self.node, "fallocate", "-l", &bytes, &file]) {
+                // The broker allocates its files in the background, and was quicker.
+                Err(_) if self.free_bytes()? < free => Ok(false),
+                result => result.map(|_| true),
+            }
+        })
+    }
+
+    fn free_bytes(&self) -> anyhow::Result<u64> {
         let free = ["df", "--output=avail", "-B1", &self.path];
         let said = docker(&[&["exec", &self.node][..], &free].concat())?;
         let free = said.lines().next_back().map(str::trim);
         let free = free.and_then(|bytes| bytes.parse::<u64>().ok());
-        let free = free.with_context(|| format!("df says no number of bytes: {said}"))?;
-        let bytes = free.checked_sub(LEFT).filter(|bytes| *bytes > 0);
-        let bytes = bytes.context("it is full already")?.to_string();
-        let file = self.file();
-        docker(&["exec", &self.node, "fallocate", "-l", &bytes, &file]).map(|_| ())
+        free.with_context(|| format!("df says no number of bytes: {said}"))
     }
 
     /// Takes that file away.

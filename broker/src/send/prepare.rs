@@ -403,9 +403,6 @@ impl<'a> Group<'a> {
         let mut wait = true;
         for item in batch::iter(call.body) {
             let item = item.map_err(|error| illegal(error.to_string()))?;
-            if item.body.is_empty() {
-                return Err(illegal("a message in the batch has an empty body"));
-            }
             let source = Source::new(item.body, item.properties, item.flag, Origin::Batch);
             let found = &source.found;
             if found.timer

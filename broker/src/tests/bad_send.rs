@@ -374,3 +374,18 @@ async fn no_template_creates_a_topic_while_auto_creation_is_off() {
         assert_eq!(broker.send_as(&header, "x").await.code, code);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_with_understated_sizes_and_an_empty_body_is_stored_and_outlasts_a_kill() {
+    let mut broker = with_topic("").await;
+    let bodies = ["a", "", "c"];
+    let items = bodies.map(|body| {
+        let mut item = batch_of(&[(body, "")]);
+        item[3] -= 4;
+        item
+    });
+    ok(send_batch(&broker, "T", items.concat()).await);
+    broker.kill();
+    broker.start_again().await;
+    assert_eq!(broker.pull("G", ("T", 0), 0).await.bodies, bodies);
+}

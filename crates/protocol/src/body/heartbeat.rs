@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::json_body;
 use crate::json::de::{self, java_enum};
@@ -87,6 +87,7 @@ pub struct ProducerData {
 #[serde(default, rename_all = "camelCase")]
 pub struct ConsumerData {
     /// Where a group without progress begins.
+    #[serde(deserialize_with = "any_start")]
     pub consume_from_where: ConsumeFromWhere,
     /// Who moves messages.
     pub consume_type: ConsumeType,
@@ -99,6 +100,13 @@ pub struct ConsumerData {
     /// Unit mode.
     #[serde(deserialize_with = "de::switch")]
     pub unit_mode: bool,
+}
+
+/// Brokers only display this value, so an unknown one must not cost a client its heartbeat.
+fn any_start<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ConsumeFromWhere, D::Error> {
+    de::constant(deserializer, "ConsumeFromWhere", |text| {
+        Some(ConsumeFromWhere::from_text(text).unwrap_or_default())
+    })
 }
 
 /// `SubscriptionData`.

@@ -312,3 +312,10 @@ fn bad_topic_texts_are_refused_by_their_text() {
         Err(RegisterBodyError::Topic { .. })
     ));
 }
+
+#[test]
+fn a_heartbeat_with_an_unknown_starting_point_is_read() {
+    let body = br#"{"consumerDataSet":[{"consumeFromWhere":"UNKNOWN"}]}"#;
+    let groups = HeartbeatData::from_json(body).unwrap().consumer_data_set;
+    assert_eq!(groups[0].consume_from_where, ConsumeFromWhere::LastOffset);
+}

@@ -7,10 +7,10 @@ use super::field::headers;
 headers! {
     /// `SEND_MESSAGE` (10) and `SEND_REPLY_MESSAGE` (324).
     pub struct SendMessageV1<'a> {
-        producer_group: Cow<'a, str> = "producerGroup",
+        producer_group: Cow<'a, str> = "producerGroup" or Cow::Borrowed(""),
         topic: Cow<'a, str> = "topic",
-        default_topic: Cow<'a, str> = "defaultTopic",
-        default_topic_queue_nums: i32 = "defaultTopicQueueNums",
+        default_topic: Cow<'a, str> = "defaultTopic" or Cow::Borrowed(""),
+        default_topic_queue_nums: i32 = "defaultTopicQueueNums" or 0,
         queue_id: i32 = "queueId",
         sys_flag: i32 = "sysFlag",
         born_timestamp: i64 = "bornTimestamp",
@@ -25,10 +25,10 @@ headers! {
 
     /// `SEND_MESSAGE_V2` (310), `SEND_BATCH_MESSAGE` (320), `SEND_REPLY_MESSAGE_V2` (325).
     pub struct SendMessageV2<'a> {
-        producer_group: Cow<'a, str> = "a",
+        producer_group: Cow<'a, str> = "a" or Cow::Borrowed(""),
         topic: Cow<'a, str> = "b",
-        default_topic: Cow<'a, str> = "c",
-        default_topic_queue_nums: i32 = "d",
+        default_topic: Cow<'a, str> = "c" or Cow::Borrowed(""),
+        default_topic_queue_nums: i32 = "d" or 0,
         queue_id: i32 = "e",
         sys_flag: i32 = "f",
         born_timestamp: i64 = "g",
@@ -88,7 +88,7 @@ headers! {
         commit_log_offset: i64 = "commitLogOffset",
         commit_or_rollback: i32 = "commitOrRollback",
         from_transaction_check: bool = "fromTransactionCheck",
-        msg_id: Cow<'a, str> = "msgId",
+        msg_id: Cow<'a, str> = "msgId" or Cow::Borrowed(""),
         transaction_id: Option<Cow<'a, str>> = "transactionId",
     }
 

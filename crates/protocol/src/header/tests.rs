@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use super::{
-    DecodeHeader, EncodeHeader, FieldError, GetMaxOffset, PullMessage, SendMessageV2,
-    UnregisterClient,
+    DecodeHeader, EncodeHeader, EndTransaction, FieldError, GetMaxOffset, Notification,
+    POP_INIT_MIN, PopMessage, PullMessage, SendMessageV1, SendMessageV2, UnregisterClient,
 };
 use crate::remoting::ExtFields;
 
@@ -39,8 +39,8 @@ fn a_send_header_reads_short_names_and_leaves_optional_fields_open() {
 
 #[test]
 fn a_missing_required_field_is_named() {
-    let ext = fields(&SEND[1..]);
-    assert_eq!(SendMessageV2::decode(&ext), Err(FieldError::Missing("a")));
+    let ext = fields(&SEND[2..]);
+    assert_eq!(SendMessageV2::decode(&ext), Err(FieldError::Missing("b")));
 }
 
 #[test]
@@ -101,4 +101,24 @@ fn no_fields_at_all_is_an_error_not_a_panic() {
         PullMessage::decode(&ExtFields::new()),
         Err(FieldError::Missing("consumerGroup"))
     );
+}
+
+#[test]
+fn fields_that_java_serves_a_request_without_may_be_missing() {
+    let only =
+        |names: &'static str| fields(&names.split(' ').map(|it| (it, "1")).collect::<Vec<_>>());
+    let short = only("b e f g h");
+    let long = only("topic queueId sysFlag bornTimestamp flag");
+    assert_eq!(
+        SendMessageV2::decode(&short).unwrap(),
+        SendMessageV1::decode(&long).unwrap().into()
+    );
+    let ext = only("consumerGroup topic queueId queueOffset maxMsgNums sysFlag invisibleTime");
+    let pull = PullMessage::decode(&ext).unwrap();
+    assert_eq!((pull.commit_offset, pull.suspend_timeout_millis), (-1, 0));
+    let pop = PopMessage::decode(&ext).unwrap();
+    assert_eq!((pop.poll_time, pop.init_mode), (0, POP_INIT_MIN));
+    assert_eq!(Notification::decode(&ext).unwrap().poll_time, 0);
+    let ext = only("producerGroup tranStateTableOffset commitLogOffset commitOrRollback");
+    assert_eq!(EndTransaction::decode(&ext).unwrap().msg_id, "");
 }

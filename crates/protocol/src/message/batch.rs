@@ -1,7 +1,8 @@
 //! The body of a batch send (`MessageDecoder.encodeMessage`): per message
 //! `total i32, magic i32, crc i32, flag i32, body length i32, body, properties length i16, properties`.
 //!
-//! **Invariant:** an item's parts fill exactly its stated total; the first error ends the iteration.
+//! **Invariant:** the lengths of body and properties alone delimit an item; the first error ends the iteration.
+//! The total is ignored, as in Java: EMQX's Erlang client states it 4 bytes too small.
 //! Does not hold topic or queue: those stand in the request header.
 
 /// One message of a batch.
@@ -38,16 +39,6 @@ pub enum BatchError {
         /// Its value.
         value: i64,
     },
-    /// The parts do not fill the stated total.
-    #[error("batch item {item} declares {stated} bytes, but its parts have {counted}")]
-    SizeMismatch {
-        /// Index of the item.
-        item: usize,
-        /// Stated total.
-        stated: usize,
-        /// Counted total.
-        counted: usize,
-    },
 }
 
 /// Bytes of an item beside its body and properties.
@@ -74,48 +65,21 @@ impl<'a> Items<'a> {
         let item = self.item;
         let have = self.rest.len();
         let truncated = |needed| BatchError::Truncated { item, needed, have };
-        let stated = number(self.rest, 0).ok_or(truncated(4))?;
-        let total = usize::try_from(stated)
-            .ok()
-            .filter(|total| *total >= ITEM_OVERHEAD)
-            .ok_or(BatchError::Length {
-                item,
-                field: "total",
-                value: i64::from(stated),
-            })?;
-        let whole = self.rest.get(..total).ok_or(truncated(total))?;
-        let flag = number(whole, 12).ok_or(truncated(16))?;
-        let stated_body = number(whole, 16).ok_or(truncated(20))?;
-        let body_len = usize::try_from(stated_body).map_err(|_| BatchError::Length {
-            item,
-            field: "body",
-            value: i64::from(stated_body),
-        })?;
-        let mismatch = |counted| BatchError::SizeMismatch {
-            item,
-            stated: total,
-            counted,
+        let length = |field, stated: i32| {
+            let value = i64::from(stated);
+            usize::try_from(stated).map_err(|_| BatchError::Length { item, field, value })
         };
-        let body_end = 20usize.saturating_add(body_len);
-        let body = whole
-            .get(20..body_end)
-            .ok_or(mismatch(body_end.saturating_add(2)))?;
-        let length = whole
-            .get(body_end..body_end + 2)
-            .and_then(|bytes| bytes.try_into().ok())
-            .map(i16::from_be_bytes)
-            .ok_or(mismatch(body_end + 2))?;
-        let properties_len = usize::try_from(length).map_err(|_| BatchError::Length {
-            item,
-            field: "properties",
-            value: i64::from(length),
-        })?;
-        let end = body_end + 2 + properties_len;
-        if end != total {
-            return Err(mismatch(end));
-        }
-        let properties = whole.get(body_end + 2..end).ok_or(mismatch(end))?;
-        self.rest = self.rest.get(total..).unwrap_or(&[]);
+        let flag = number(self.rest, 12).ok_or(truncated(ITEM_OVERHEAD))?;
+        let body_len = number(self.rest, 16).ok_or(truncated(ITEM_OVERHEAD))?;
+        let body_len = length("body", body_len)?;
+        let too_short = truncated(ITEM_OVERHEAD + body_len);
+        let rest = self.rest.get(20..).ok_or(too_short)?;
+        let (body, rest) = rest.split_at_checked(body_len).ok_or(too_short)?;
+        let (properties_len, rest) = rest.split_first_chunk().ok_or(too_short)?;
+        let properties_len = length("properties", i16::from_be_bytes(*properties_len).into())?;
+        let too_short = truncated(ITEM_OVERHEAD + body_len + properties_len);
+        let (properties, rest) = rest.split_at_checked(properties_len).ok_or(too_short)?;
+        self.rest = rest;
         self.item += 1;
         Ok(BatchItem {
             flag,
@@ -191,35 +155,39 @@ mod tests {
         }
     }
 
-    #[test]
-    fn an_item_with_a_wrong_total_or_negative_length_is_refused() {
+    const HELLO: BatchItem<'_> = BatchItem {
+        flag: 7,
+        body: b"hello",
+        properties: b"k\x01v",
+    };
+
+    fn hello() -> Vec<u8> {
         let mut body = Vec::new();
-        push(
-            &mut body,
-            &BatchItem {
-                flag: 0,
-                body: b"hello",
-                properties: b"",
-            },
-        );
-        let mut longer = body.clone();
-        longer[3] += 1;
-        longer.push(0);
-        assert!(matches!(
-            iter(&longer).next(),
-            Some(Err(BatchError::SizeMismatch { .. }))
-        ));
-        let mut negative = body.clone();
-        negative[16] = 0x80;
-        assert!(matches!(
-            iter(&negative).next(),
-            Some(Err(BatchError::Length { field: "body", .. }))
-        ));
-        body[0] = 0xFF;
-        assert!(matches!(
-            iter(&body).next(),
-            Some(Err(BatchError::Length { field: "total", .. }))
-        ));
-        assert_eq!(iter(&body).count(), 1);
+        assert!(push(&mut body, &HELLO));
+        body
+    }
+
+    #[test]
+    fn the_stated_total_of_an_item_is_ignored() {
+        let mut item = hello();
+        for total in [item.len() as i32 - 4, 0, -1, i32::MAX] {
+            item[..4].copy_from_slice(&total.to_be_bytes());
+            assert!(iter(&item.repeat(2)).eq([Ok(HELLO); 2]), "{total}");
+        }
+    }
+
+    #[test]
+    fn an_item_that_is_cut_short_or_has_a_negative_length_is_refused() {
+        let whole = hello();
+        for cut in 1..whole.len() {
+            let items: Vec<_> = iter(&whole[..cut]).collect();
+            assert!(matches!(items[..], [Err(BatchError::Truncated { .. })]));
+        }
+        for (at, name) in [(16, "body"), (25, "properties")] {
+            let mut body = hello();
+            body[at] = 0x80;
+            let items: Vec<_> = iter(&body).collect();
+            assert!(matches!(items[..], [Err(BatchError::Length { field, .. })] if field == name));
+        }
     }
 }

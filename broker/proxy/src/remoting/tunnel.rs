@@ -210,8 +210,8 @@ impl Tunnel {
             [only] => Ok(only.clone()),
             _ => Err(Refusal::new(
                 Code::BadRequest,
-                "the request does not name its broker (field bname): clients older than 4.9.5 \
-                 can use a proxy only in front of a single broker; upgrade the client",
+                "the request does not name its broker (field bname), so the proxy cannot choose among \
+                 several broker groups; connect this client to the NameServers, or use one that sends the field",
             )),
         }
     }

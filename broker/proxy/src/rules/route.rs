@@ -57,19 +57,24 @@ impl Route {
                 Some((broker.broker_name.clone(), addr.clone()))
             })
             .collect();
-        let mut writable: Vec<_> = data
-            .queue_datas
-            .iter()
-            .filter(|queues| queues.perm & PERM_WRITE != 0)
-            .filter(|queues| has(&data, &queues.broker_name))
-            .map(|queues| Writable {
-                broker: queues.broker_name.clone(),
-                addr: masters.get(&queues.broker_name).cloned(),
-                queues: bounded(queues.write_queue_nums),
+        let listed = data.order_topic_conf.as_deref().and_then(parse_list);
+        let counts = listed.unwrap_or_else(|| {
+            let open = data
+                .queue_datas
+                .iter()
+                .filter(|it| it.perm & PERM_WRITE != 0);
+            open.map(|it| (it.broker_name.as_str(), it.write_queue_nums))
+                .collect()
+        });
+        let writable: Vec<_> = counts
+            .into_iter()
+            .filter(|(broker, count)| *count > 0 && has(&data, broker))
+            .map(|(broker, count)| Writable {
+                broker: broker.to_owned(),
+                addr: masters.get(broker).cloned(),
+                queues: bounded(count),
             })
-            .filter(|one| one.queues > 0)
             .collect();
-        writable.sort_by(|a, b| a.broker.cmp(&b.broker));
         let queues = writable
             .iter()
             .fold(0_u32, |sum, one| sum.saturating_add(one.queues));
@@ -289,6 +294,16 @@ fn assignment(topic: &Resource, broker: &str, id: i32, endpoints: &Endpoints) ->
             accept_message_types: Vec::new(),
         }),
     }
+}
+
+/// The queues by broker in an `orderTopicConf` such as `a:4;b:4`; `None` if it is empty or malformed.
+fn parse_list(conf: &str) -> Option<BTreeMap<&str, i32>> {
+    let entries = conf.trim_end_matches(';').split(';');
+    let parsed = entries.map(|entry| {
+        let (broker, count) = entry.split_once(':')?;
+        Some((broker, count.parse().ok()?))
+    });
+    parsed.collect()
 }
 
 fn has(data: &TopicRouteData, broker: &str) -> bool {

@@ -153,3 +153,24 @@ fn no_message_group_moves_while_a_broker_has_no_master() {
     assert_eq!(during.no_queue("writable"), Refusal::no_master());
     assert_eq!(after.no_queue("writable").code, Code::Forbidden);
 }
+
+#[test]
+fn an_ordered_topic_takes_sends_only_in_the_queues_of_its_list() {
+    let places = |conf: &str| {
+        let route = Route::new(TopicRouteData {
+            order_topic_conf: Some(conf.to_owned()),
+            ..route().data
+        });
+        let keyed = (0..40).filter_map(|key| route.of_group(&key.to_string()));
+        let plain = (0..40).filter_map(|turn| route.in_turn(turn, |_| false));
+        let names = keyed
+            .chain(plain)
+            .map(|it| format!("{}{}", it.broker, it.queue));
+        Vec::from_iter(names.collect::<std::collections::BTreeSet<_>>())
+    };
+    assert_eq!(places("b:2"), ["b0", "b1"]);
+    assert_eq!(places("b:1;gone:4;a:1;"), ["a0", "b0"]);
+    for malformed in ["", "b", "b:many"] {
+        assert_eq!(places(malformed), ["a0", "b0", "b1"]);
+    }
+}

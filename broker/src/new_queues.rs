@@ -18,8 +18,9 @@ use std::{
 use futures::future::join_all;
 use parking_lot::Mutex;
 use rmq_protocol::{
-    body::{ClusterInfo, GroupList, Roster},
+    body::{ClusterInfo, GroupList, Roster, TopicConfig},
     header::{GET_ROSTER, READERS_ONLY},
+    order::{OrderPlan, OrderReport, SYNC_ORDER},
     remoting::{Command, request_code, response_code},
 };
 use rmq_types::GroupName;
@@ -29,7 +30,7 @@ use crate::{
     config::parse_addresses,
     files::LoadError,
     metadata::UNKNOWN_READERS,
-    shared::{Promotion, Scheduler, Shared, Subsystem, readers::readable_queues},
+    shared::{Promotion, Scheduler, Shared, Subsystem, order::old_end, readers::readable_queues},
 };
 
 const RETRY: Duration = Duration::from_secs(1);
@@ -65,37 +66,103 @@ impl NewQueues {
         let Some(masters) = self.masters().await else {
             return false;
         };
-        let asked = masters.iter().map(|(name, master)| async move {
-            self.ask_group(name, master.as_deref()?, topics).await
-        });
+        let asked = masters
+            .keys()
+            .map(|it| self.ask_group(it, &masters, topics));
         join_all(asked).await.iter().all(Option::is_some)
     }
 
-    async fn ask_group(&self, name: &str, master: &str, topics: &[String]) -> Option<()> {
+    async fn ask_group(&self, name: &str, masters: &Masters, topics: &[String]) -> Option<()> {
+        let master = masters.get(name)?.as_deref()?;
         let (tables, offsets) = (&self.shared.tables, self.shared.tables.offsets());
         for topic in topics {
             for group in self.readers_at(master, topic).await? {
-                let added = offsets.of_group(topic, UNKNOWN_READERS).into_keys();
-                offsets.start_at_0(topic, &group, added);
+                let added = offsets.of_group(topic, UNKNOWN_READERS);
+                offsets.start_at(topic, &group, added);
             }
         }
         if (self.asked_since_start.lock().as_ref()).is_none_or(|it| it.contains(name)) {
             return Some(());
         }
         let (_, all) = tables.topics().snapshot();
+        let mut is_complete = true;
         for config in all.iter().filter(|it| readable_queues(it) > 0) {
             let topic = config.topic_name.as_str();
             for group in self.readers_at(master, topic).await? {
-                if offsets.of_group(topic, &group).is_empty() && tables.topics().contains(topic) {
-                    offsets.start_at_0(topic, &group, 0..readable_queues(config));
+                if offsets.of_group(topic, &group).is_empty() {
+                    is_complete &= self.start_missed(config, &group, masters).await.is_some();
                 }
             }
+        }
+        if !is_complete {
+            return None;
         }
         self.asked_since_start
             .lock()
             .as_mut()?
             .insert(name.to_owned());
         Some(())
+    }
+
+    /// Gives offsets to a group that began while this broker group was away. If it began after a change of the topic's
+    /// list, it may already have later messages of the old part's keys. `None` if that is not known yet.
+    async fn start_missed(
+        &self,
+        config: &TopicConfig,
+        group: &str,
+        masters: &Masters,
+    ) -> Option<()> {
+        let topic = config.topic_name.as_str();
+        let order = config.kept_order.clone().unwrap_or_default();
+        let skips_old_part = !order.ends.is_empty()
+            && self.shared.newcomers_skip_old_part(config, &order)
+            && self
+                .began_after_change(topic, &order.plan, group, masters)
+                .await?;
+        let start = |queue| {
+            if skips_old_part {
+                old_end(&order, queue)
+            } else {
+                0
+            }
+        };
+        if self.shared.tables.topics().contains(topic) {
+            let starts = (0..readable_queues(config)).map(|queue| (queue, start(queue)));
+            self.shared.tables.offsets().start_at(topic, group, starts);
+        }
+        Some(())
+    }
+
+    /// `None` if only a listed broker group that does not respond could say so.
+    async fn began_after_change(
+        &self,
+        topic: &str,
+        plan: &OrderPlan,
+        group: &str,
+        masters: &Masters,
+    ) -> Option<bool> {
+        let own = self.shared.identity.name.as_str();
+        let listed = plan.list.queues.keys().filter_map(|it| masters.get(it));
+        let asked = listed.map(|master| async move {
+            let request = Command::request(SYNC_ORDER).with_ext("topic", topic.to_owned());
+            let request = request.with_body(OrderPlan::default().to_json());
+            let response = self.call(master.as_deref()?, request).await?;
+            let report = OrderReport::from_json(&response.body).ok()?;
+            let theirs = report.order.unwrap_or_default().plan;
+            // To give a consumer group or a broker group up costs order, but no message.
+            let is_barred = theirs.list == plan.list
+                && !theirs.given_up.contains_key(group)
+                && (theirs.list.queues.contains_key(own) || theirs.former.contains(own));
+            Some(
+                is_barred
+                    && report
+                        .newcomers
+                        .is_some_and(|it| it.beyond_barrier.contains(group)),
+            )
+        });
+        let responses = join_all(asked).await;
+        let began_after = responses.contains(&Some(true));
+        (began_after || !responses.contains(&None)).then_some(began_after)
     }
 
     async fn readers_at(&self, master: &str, topic: &str) -> Option<BTreeSet<String>> {

@@ -135,6 +135,8 @@ pub struct Polls {
     topics: BTreeMap<TopicName, BTreeMap<GroupName, BTreeMap<Option<u32>, Key>>>,
     waiting: BTreeMap<PollId, Waiting>,
     deadlines: BTreeSet<(Moment, PollId)>,
+    /// Pops whose filter has rejected a message since they began to wait.
+    behind: BTreeSet<PollId>,
     last: u64,
 }
 
@@ -213,7 +215,11 @@ impl Polls {
         };
         let first = woken.len();
         for keys in groups.values() {
-            woken.extend(woken_by(arrival, keys).into_iter().flatten());
+            woken.extend(
+                woken_by(arrival, keys, &mut self.behind)
+                    .into_iter()
+                    .flatten(),
+            );
         }
         for &id in &woken[first..] {
             self.take(id);
@@ -232,7 +238,10 @@ impl Polls {
             return false;
         };
         let waited = keys.contains_key(&None) || keys.contains_key(&Some(arrival.queue));
-        for id in woken_by(arrival, keys).into_iter().flatten() {
+        for id in woken_by(arrival, keys, &mut self.behind)
+            .into_iter()
+            .flatten()
+        {
             self.take(id);
             woken.push(id);
         }
@@ -288,6 +297,20 @@ impl Polls {
         }
     }
 
+    /// Whether [`Self::wake_behind`] would wake any.
+    #[must_use]
+    pub fn has_behind(&self) -> bool {
+        !self.behind.is_empty()
+    }
+
+    /// Wakes a pop of each key whose filters have rejected a message, so that its group moves past that.
+    pub fn wake_behind(&mut self, woken: &mut Vec<PollId>) {
+        while let Some(id) = self.behind.pop_first() {
+            self.take(id);
+            woken.push(id);
+        }
+    }
+
     /// When the next pop's time is over.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Moment> {
@@ -314,6 +337,7 @@ impl Polls {
         let Some(one) = self.waiting.remove(&id) else {
             return false;
         };
+        self.behind.remove(&id);
         self.deadlines.remove(&(one.deadline, id));
         if let Some(groups) = self.topics.get_mut(&one.topic) {
             if let Some(keys) = groups.get_mut(&one.group) {
@@ -335,11 +359,22 @@ impl Polls {
     }
 }
 
-/// The pops of one group that an arrival wakes.
-fn woken_by(arrival: Arrival<'_>, keys: &BTreeMap<Option<u32>, Key>) -> [Option<PollId>; 2] {
+/// The pops of one group that an arrival wakes. Where none wants it, the first one is added to `behind`.
+fn woken_by(
+    arrival: Arrival<'_>,
+    keys: &BTreeMap<Option<u32>, Key>,
+    behind: &mut BTreeSet<PollId>,
+) -> [Option<PollId>; 2] {
     let force = arrival.offset.is_multiple_of(FORCE_EVERY);
     let tags_code = arrival.tags_code.filter(|_| !force);
-    [None, Some(arrival.queue)].map(|queue| first_match(keys.get(&queue)?, tags_code))
+    [None, Some(arrival.queue)].map(|queue| {
+        let key = keys.get(&queue)?;
+        let found = first_match(key, tags_code);
+        if found.is_none() {
+            behind.extend(key.keys().next());
+        }
+        found
+    })
 }
 
 fn first_match(key: &Key, tags_code: Option<i64>) -> Option<PollId> {

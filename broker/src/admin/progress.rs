@@ -279,7 +279,7 @@ pub(crate) fn of_all_groups(features: &Arc<Features>, call: &Call<'_>) -> Answer
                 features,
                 &mut stats,
                 (&config.topic_name, group),
-                config.write_queue_nums,
+                config.write_queue_nums.max(config.read_queue_nums),
             );
             for entry in stats.offset_table.values() {
                 body.total_diff += entry.broker_offset - entry.consumer_offset;

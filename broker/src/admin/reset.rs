@@ -69,7 +69,11 @@ pub(crate) fn reset(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     if targets.is_empty() {
         return Err(Failure::system("No queues to reset."));
     }
-    features.orders.before_reset(topic, group)?;
+    let is_by_time = header.queue_id < 0 || header.offset.is_none_or(|it| it == -1);
+    let time = is_by_time.then_some(header.timestamp);
+    if features.orders.reaches_old_part(topic, &targets, time) {
+        features.orders.before_reset(topic, group)?;
+    }
     let mut body = ResetOffsetBody::default();
     for (queue_id, offset) in targets {
         move_to(features, (topic, group, queue_id), offset);

@@ -249,7 +249,7 @@ fn open_features(
         source,
     })?;
     let lite = Arc::new(Lite::new(shared.clone()));
-    let orders = Orders::new(shared, &pops, &lite);
+    let orders = Orders::new(shared, &pops, &lite, &transactions);
     let users = Arc::new(Users::new(shared.clone()));
     let deletions = Arc::new(Deletions::open(
         shared.clone(),

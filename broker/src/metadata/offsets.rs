@@ -218,14 +218,25 @@ impl OffsetTable {
         Pending::None
     }
 
-    /// Remembers where a group goes on pulling.
-    pub(crate) fn note_pull(&self, topic: &str, group: &str, queue: i32, (from, next): (i64, i64)) {
-        if !is_light(topic, queue) {
-            let mut state = self.lock();
-            let progress = state.progress(topic, group, queue);
-            progress.pulled = Some(next);
-            progress.pulled_from = Some(progress.pulled_from.map_or(from, |it| it.min(from)));
+    /// Remembers where a group goes on pulling. Returns `false` if it lacks the row for that: see [`Self::reserve`].
+    pub(crate) fn note_pull(
+        &self,
+        topic: &str,
+        group: &str,
+        queue: i32,
+        (from, next): (i64, i64),
+    ) -> bool {
+        if is_light(topic, queue) {
+            return true;
         }
+        let mut state = self.lock();
+        let groups = state.topics.get_mut(topic);
+        let Some(progress) = groups.and_then(|it| it.get_mut(group)?.get_mut(&queue)) else {
+            return false;
+        };
+        progress.pulled = Some(next);
+        progress.pulled_from = Some(progress.pulled_from.map_or(from, |it| it.min(from)));
+        true
     }
 
     /// Sets a reset that the next pull takes.

@@ -10,8 +10,10 @@ use rmq_protocol::order::{
     OrderStatus, PAUSE_MILLIS, PartProgress, QueueCounts,
 };
 
-/// How long a closed list waits for lite consumers before it opens again.
-const LITE_WAIT_MILLIS: i64 = 300;
+/// How long a closed list waits for lite consumers and transactions before it opens again.
+pub(super) const CLOSED_WAIT_MILLIS: i64 = 300;
+/// The blocker that stands for open transactions. It is reported with the lite topics, for which every release waits.
+pub(super) const TRANSACTIONS: &str = "%TRANSACTIONS%";
 
 pub(super) fn leader(plan: &OrderPlan) -> Option<&str> {
     plan.list.queues.keys().next().map(String::as_str)
@@ -48,6 +50,34 @@ pub(super) fn adopt(order: &mut KeptOrder, plan: &OrderPlan, ends: &[i64], now: 
     order.reset.retain(|it| plan.cleared.contains_key(it));
 }
 
+/// How often a master compares a plan that all are known to have with the other broker groups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pace {
+    Never,
+    /// Only to notice that the old part has aged or expired.
+    Rarely,
+    EachRound,
+}
+
+/// The pace of the broker group `name`. `is_awaited`: a consumer group may be waiting for the next plan.
+pub(super) fn pace(order: &KeptOrder, name: &str, is_awaited: bool) -> Pace {
+    let plan = &order.plan;
+    let is_changing = plan.wanted.is_some() || plan.is_draining;
+    let has_old_part = plan.floor < plan.list.version;
+    let leads = leader(plan) == Some(name);
+    let is_listed = plan.list.queues.contains_key(name);
+    // Nobody tells a group outside the list when it is no longer needed.
+    let must_ask = leads || !is_listed;
+    let is_urgent = (is_changing && must_ask) || (has_old_part && is_awaited && !plan.is_draining);
+    if order.is_held || is_urgent {
+        Pace::EachRound
+    } else if (is_listed && has_old_part) || plan.former.contains(name) {
+        Pace::Rarely
+    } else {
+        Pace::Never
+    }
+}
+
 /// The progress of a consumer group that has `left(queue, end)` messages before an offset.
 pub(super) fn progress(order: &KeptOrder, left: impl Fn(u32, i64) -> i64) -> PartProgress {
     let (mut part, mut messages) = (order.plan.list.version, 0);
@@ -69,8 +99,8 @@ pub(super) fn wish(plan: &OrderPlan, change: OrderChange, is_lite: bool) -> Orde
         next.wanted = Some(wanted).filter(|it| *it != plan.list.queues);
     }
     if let Some(name) = change.give_up.filter(|it| !next.former.remove(it)) {
-        // Lite topics block a change before it begins.
-        let ahead = u64::from(is_lite && next.wanted.is_some());
+        // Lite topics and transactions block a change before it begins.
+        let ahead = u64::from((is_lite || name == TRANSACTIONS) && next.wanted.is_some());
         (next.given_up).insert(name, plan.list.version.saturating_add(ahead));
     }
     next
@@ -123,7 +153,8 @@ impl Survey {
         let known = plan.cleared.keys().filter(|_| !self.silent.is_empty());
         let names = self.kept().flat_map(|(it, _)| it.readers.keys());
         let mut readers = BTreeMap::new();
-        for group in names.chain(known).chain(plan.given_up.keys()) {
+        let given_up = plan.given_up.keys().filter(|it| *it != TRANSACTIONS);
+        for group in names.chain(known).chain(given_up) {
             let (mut part, mut messages) = (plan.list.version, 0_u64);
             for (report, _) in self.kept() {
                 let own = report.readers.get(group).unwrap_or(&report.stranger);
@@ -136,6 +167,52 @@ impl Survey {
             readers.insert(group, PartProgress { part, messages });
         }
         readers
+    }
+
+    /// Whether every consumer group is known to be cleared for the newest part.
+    pub(super) fn is_at_rest(&self) -> bool {
+        let is_cleared =
+            |group: &String| self.plan.cleared.get(group) == Some(&self.plan.list.version);
+        self.silent.is_empty()
+            && self.kept().all(|(report, order)| {
+                order.reset.is_empty() && report.readers.keys().all(is_cleared)
+            })
+    }
+
+    /// After a finished change, the consumer groups that need not wait for the silent broker groups, because those will
+    /// give them nothing of the old part. `last` has the latest report of each broker group.
+    ///
+    /// A report that a group had finished does not count, for its offsets may have been reset since.
+    pub(super) fn passing(&self, last: &BTreeMap<String, OrderReport>) -> BTreeSet<String> {
+        let plan = &self.plan;
+        if self.silent.is_empty() || plan.is_draining {
+            return BTreeSet::new();
+        }
+        let is_done = |it: &PartProgress| it.part == plan.list.version;
+        let is_current = |it: &&OrderReport| {
+            it.order
+                .as_ref()
+                .is_some_and(|it| it.plan.list == plan.list)
+        };
+        let passes = |group: &&String| {
+            let mut newcomers = self.reports.values().filter_map(|it| it.newcomers.as_ref());
+            let began_later = newcomers.any(|it| it.beyond_barrier.contains(*group));
+            let skips = |report: &OrderReport| {
+                began_later
+                    && report.newcomers.as_ref().is_some_and(|it| it.skip_old_part)
+                    && report.readers.get(*group).is_none_or(is_done)
+            };
+            let mut holders = plan.list.queues.keys().chain(&plan.former);
+            holders.all(|name| match self.reports.get(name) {
+                Some(report) => is_done(report.readers.get(*group).unwrap_or(&report.stranger)),
+                None => last
+                    .get(name)
+                    .filter(is_current)
+                    .is_some_and(|it| is_done(&it.stranger) || skips(it)),
+            })
+        };
+        let groups = self.reports.values().flat_map(|it| it.readers.keys());
+        groups.filter(passes).cloned().collect()
     }
 
     fn unread_lite(&self) -> impl Iterator<Item = (&String, &u64)> {
@@ -168,7 +245,7 @@ impl Survey {
                 && self.obstacles().is_empty();
         } else if !is_read {
             // A message came between the last look and the closing, and its reader may never come.
-            next.is_closed = closed_millis < LITE_WAIT_MILLIS;
+            next.is_closed = closed_millis < CLOSED_WAIT_MILLIS;
         } else if !self.silent.is_empty() {
             // By then no client has a route that a former master of this group announced and did not replicate.
             next.is_closed = closed_millis < PAUSE_MILLIS;

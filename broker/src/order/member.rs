@@ -3,12 +3,15 @@
 //! **Invariant:** the ends of a part are noted while no send is between its check and its append, and are in the log
 //! before any message of the next part.
 
-use std::ops::Range;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use rmq_protocol::{
     body::{PERM_WRITE, TopicConfig},
     lite::is_parent,
-    order::{KeptOrder, OrderPlan, OrderReport, PAUSE_MILLIS},
+    order::{KeptOrder, Newcomers, OrderPlan, OrderReport, PAUSE_MILLIS},
 };
 use rmq_store::{Patience, ReadRequest};
 use rmq_types::system;
@@ -16,7 +19,10 @@ use rmq_types::system;
 use super::{Orders, barrier};
 use crate::{
     pop,
-    shared::{Capability, Failure, Filter, Tally, readers::readable_queues, session::Found},
+    shared::{
+        Capability, Failure, Filter, Tally, change_log, order::old_end, readers::readable_queues,
+        session::Found,
+    },
 };
 
 /// How long a remoting producer counts after its last send.
@@ -72,16 +78,71 @@ impl Orders {
         Ok(())
     }
 
+    /// Whether a reset to these offsets, which are those of `time` if it has one, may lead into an earlier part here or
+    /// on another broker group. A negative time is the end of the queues.
+    pub(crate) fn reaches_old_part(
+        &self,
+        topic: &str,
+        targets: &BTreeMap<i32, i64>,
+        time: Option<i64>,
+    ) -> bool {
+        let order = self.stored(topic);
+        let changed_at = order.paused_until - PAUSE_MILLIS;
+        let is_later = time.is_some_and(|it| it < 0 || it > changed_at);
+        targets.iter().any(|(queue, target)| {
+            let end = old_end(&order, *queue);
+            *target < end || (*target == end && !is_later)
+        })
+    }
+
     /// Gates a consumer group again before its offsets are reset, until the leader has seen the new ones.
     pub(crate) fn before_reset(&self, topic: &str, group: &str) -> Result<(), Failure> {
+        self.withdraw_pass(topic, group);
         if self.stored(topic).plan.cleared.contains_key(group) {
             self.shared.edit_order(topic, |it| {
                 if it.plan.cleared.contains_key(group) {
                     it.reset.insert(group.to_owned());
                 }
             })?;
+            self.shared.note_held_back(topic);
         }
         Ok(())
+    }
+
+    pub(super) fn withdraw_pass(&self, topic: &str, group: &str) {
+        if let Some(pass) = self.shared.reads.ordered.passes.lock().get_mut(topic) {
+            pass.groups.remove(group);
+            pass.resets += 1;
+        }
+    }
+
+    /// To be read before the survey that [`Self::grant_passes`] relies on.
+    pub(super) fn count_resets(&self, topic: &str) -> u64 {
+        let mut passes = self.shared.reads.ordered.passes.lock();
+        passes.entry(topic.to_owned()).or_default().resets
+    }
+
+    /// Lets exactly these groups through the barrier of a plan, unless there has been another reset.
+    pub(super) fn grant_passes(
+        &self,
+        topic: &str,
+        plan: &OrderPlan,
+        groups: BTreeSet<String>,
+        resets: u64,
+    ) {
+        let mut passes = self.shared.reads.ordered.passes.lock();
+        let Some(pass) = passes.get_mut(topic).filter(|it| it.resets == resets) else {
+            return;
+        };
+        let has_new = groups
+            .difference(&pass.groups)
+            .any(|it| !plan.cleared.contains_key(it));
+        pass.list.clone_from(&plan.list);
+        pass.groups = groups;
+        drop(passes);
+        if has_new {
+            pop::answer_waiting(&self.pops, topic);
+        }
     }
 
     pub(super) fn report(&self, topic: &str) -> Result<OrderReport, Failure> {
@@ -106,9 +167,53 @@ impl Orders {
             report.has_remoting_producers = config.write_queue_nums > 0
                 && self.has_remoting_producers(topic, order.plan.list.fixed_at);
             self.add_progress(&config, order, &mut report)?;
+            self.save_starts(&config, order, &report);
+            if order.plan.wanted.is_some() {
+                self.add_transactions(topic, &order.plan, &mut report)?;
+            }
         }
         shared.wait_until_kept(term)?;
         Ok(report)
+    }
+
+    /// Stores the position of each group that began after the old part of a queue. It may never commit there, and
+    /// would seem to have all of that part left after a restart or a failover.
+    fn save_starts(&self, config: &TopicConfig, order: &KeptOrder, report: &OrderReport) {
+        let topic = config.topic_name.as_str();
+        let offsets = self.shared.tables.offsets();
+        let mut has_changed = false;
+        for group in report.readers.keys().filter(|_| !order.ends.is_empty()) {
+            let start = |queue: i32| {
+                let end = Some(old_end(order, queue)).filter(|it| *it > 0)?;
+                let from = offsets.offset_or_start(topic, group, queue)?;
+                let next = self.shared.volume_bounds(topic, queue.unsigned_abs()).next;
+                (from >= end).then_some((queue, from.min(next)))
+            };
+            let starts: Vec<_> = (0..config.read_queue_nums).filter_map(start).collect();
+            has_changed |= offsets.start_at(topic, group, starts);
+        }
+        if has_changed {
+            change_log::replicate_progress(&self.shared);
+            if let Err(error) = offsets.flush(self.shared.now()) {
+                tracing::warn!(%error, "cannot save where a consumer group begins; will retry");
+            }
+        }
+    }
+
+    /// A transaction commits to a queue of the list under which it began, so it must end before the next list opens.
+    fn add_transactions(
+        &self,
+        topic: &str,
+        plan: &OrderPlan,
+        report: &mut OrderReport,
+    ) -> Result<(), Failure> {
+        // A busy topic always has young ones. They can end while the list is closed.
+        let age_min = (!plan.is_closed).then_some(barrier::CLOSED_WAIT_MILLIS);
+        let open = self.transactions.count_open(topic, age_min)?;
+        if open > 0 {
+            report.lite.insert(barrier::TRANSACTIONS.to_owned(), open);
+        }
+        Ok(())
     }
 
     fn add_progress(
@@ -150,6 +255,18 @@ impl Orders {
             });
             report.readers.insert(group, progress);
         }
+        let is_beyond = |group: &&String| {
+            let mut listed = (0..config.write_queue_nums).zip(&bounds);
+            listed.any(|(id, (min, next))| {
+                let offset = shared.tables.offsets().offset_or_start(topic, group, id);
+                // Expiry moves a group too, but only to the first retained message.
+                offset.is_some_and(|it| it.min(*next) > old_end(order, id).max(*min))
+            })
+        };
+        report.newcomers = Some(Newcomers {
+            skip_old_part: shared.newcomers_skip_old_part(config, order),
+            beyond_barrier: report.readers.keys().filter(is_beyond).cloned().collect(),
+        });
         if counts_lite {
             let mut tally = Tally::new(Some(topic), 0..u32::MAX);
             self.lite.add_holdings(&mut tally);

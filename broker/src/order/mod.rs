@@ -5,6 +5,9 @@
 //! (`barrier.rs`): it closes the list, opens the wanted one, and clears each consumer group that has finished the old
 //! part. Sends and reads only look at the stored plan (`shared/order.rs`).
 //!
+//! After a change the masters rest until a read meets the barrier. While one of them is silent, the leader clears nobody,
+//! and may itself be the silent one. So each master lets those groups pass that will get no old message from it.
+//!
 //! **Invariant:** a master shows another only a plan that would survive its own failover.
 
 mod barrier;
@@ -14,7 +17,7 @@ pub(crate) mod requests;
 mod tests;
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     ops::Range,
     sync::Arc,
     time::{Duration, Instant},
@@ -35,12 +38,15 @@ use crate::{
     new_queues::{Masters, NewQueues},
     pop::Pops,
     shared::{Failure, Promotion, Scheduler, Shared, Subsystem},
+    transaction::Transactions,
 };
-use barrier::Survey;
+use barrier::{Pace, Survey};
 
 const ROUND: Duration = Duration::from_secs(1);
 /// The time between rounds while producers or consumers wait for the next plan.
 const QUICK_ROUND: Duration = Duration::from_millis(200);
+/// The time between rounds for the topics whose change is finished, and whose barrier holds nobody back.
+const RARE_ROUND: Duration = Duration::from_mins(5);
 /// Tools create a topic on one group after another, so the first list waits until the queues have stayed the same.
 const SETTLE: Duration = Duration::from_secs(2);
 /// Enough to close, open and announce a list without a break.
@@ -52,6 +58,7 @@ pub(crate) struct Orders {
     shared: Arc<Shared>,
     pops: Arc<Pops>,
     lite: Arc<Lite>,
+    transactions: Arc<Transactions>,
     pub(crate) groups: Arc<NewQueues>,
     scheduler: Scheduler,
     /// Held while a plan is taken over.
@@ -68,14 +75,42 @@ struct Memory {
     confirmed: Option<OrderPlan>,
     first_list: Option<(QueueCounts, Instant)>,
     closed_at: Option<Timestamp>,
+    /// Until when a consumer group may be waiting for the next plan.
+    awaited_until: Option<Instant>,
+    /// The latest report of each broker group.
+    reports: BTreeMap<String, OrderReport>,
+}
+
+impl Memory {
+    /// A master of an earlier release does not say when a group waits, so its leader cannot rest.
+    fn is_awaited(&self, leads: bool) -> bool {
+        let is_earlier = |it: &OrderReport| it.order.is_some() && it.newcomers.is_none();
+        self.awaited_until > Some(Instant::now())
+            || (leads && self.reports.values().any(is_earlier))
+    }
+
+    fn note(&mut self, survey: &Survey) {
+        if survey.silent.is_empty() {
+            self.confirmed = Some(survey.plan.clone());
+            self.reports.clear();
+        }
+        self.reports.extend(survey.reports.clone());
+        self.awaited_until.take_if(|_| survey.is_at_rest());
+    }
 }
 
 impl Orders {
-    pub(crate) fn new(shared: &Arc<Shared>, pops: &Arc<Pops>, lite: &Arc<Lite>) -> Arc<Self> {
+    pub(crate) fn new(
+        shared: &Arc<Shared>,
+        pops: &Arc<Pops>,
+        lite: &Arc<Lite>,
+        transactions: &Arc<Transactions>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             shared: shared.clone(),
             pops: pops.clone(),
             lite: lite.clone(),
+            transactions: transactions.clone(),
             groups: Arc::new(NewQueues::new(shared.clone())),
             scheduler: Scheduler::default(),
             adopting: Mutex::default(),
@@ -162,13 +197,15 @@ impl Orders {
         masters: &mut Masters,
         memory: &mut Memory,
     ) -> Result<bool, Failure> {
+        let resets = self.count_resets(topic);
         let survey = self.survey(topic, masters)?;
         let plan = &survey.plan;
         if survey.latest() != plan {
             return self.adopt(topic, |_| Ok(survey.latest().clone()));
         }
+        memory.note(&survey);
+        self.grant_passes(topic, plan, survey.passing(&memory.reports), resets);
         if survey.silent.is_empty() {
-            memory.confirmed = Some(plan.clone());
             self.release(topic)?;
         }
         let now = self.shared.now();
@@ -187,23 +224,34 @@ impl Orders {
         })
     }
 
-    fn round(&self, memories: &mut HashMap<String, Memory>) {
-        let (all, mut masters) = (self.all(), None);
+    /// The round for the topics that are compared rarely is due after `rare_in`.
+    fn round(&self, memories: &mut HashMap<String, Memory>, rare_in: Duration) {
+        let all = self.all();
+        let name = self.shared.identity.name.as_str();
+        let mut masters = None;
+        let reads = &self.shared.reads.ordered;
+        for (topic, time) in reads.awaited.lock().drain() {
+            let memory = memories.entry(topic).or_default();
+            memory.awaited_until = memory.awaited_until.max(Some(Instant::now() + time));
+            memory.confirmed = None;
+        }
         memories.retain(|topic, _| all.contains_key(topic));
-        for (topic, KeptOrder { plan, is_held, .. }) in all {
+        reads
+            .passes
+            .lock()
+            .retain(|topic, _| all.contains_key(topic));
+        for (topic, order) in all {
             let memory = memories.entry(topic.clone()).or_default();
-            let is_changing = plan.wanted.is_some() || plan.is_draining;
-            let has_work = is_changing || plan.floor < plan.list.version;
+            let pace = barrier::pace(&order, name, memory.is_awaited(self.leads(&order.plan)));
+            let KeptOrder { plan, is_held, .. } = order;
             let is_known = plan.list.version > 0 && memory.confirmed.as_ref() == Some(&plan);
-            // Nobody tells a group outside the list when it is no longer needed.
-            let name = self.shared.identity.name.as_str();
-            let is_unsettled = is_changing && !plan.list.queues.contains_key(name);
-            let must_ask = is_held
-                || is_unsettled
-                || plan.former.contains(name)
-                || (has_work && self.leads(&plan));
-            if is_known && !must_ask {
-                continue;
+            match pace {
+                Pace::Never if is_known => continue,
+                Pace::Rarely if is_known && !rare_in.is_zero() => {
+                    self.scheduler.wake_in(rare_in);
+                    continue;
+                }
+                _ => {}
             }
             self.scheduler.wake_in(ROUND);
             if !self.shared.role.is_in_office() {
@@ -267,19 +315,30 @@ impl Subsystem for Orders {
 
     fn run(&self) {
         let mut memories = HashMap::new();
+        let mut rare_at = Instant::now();
         while self.scheduler.wait() {
-            self.round(&mut memories);
+            let rare_in = rare_at.saturating_duration_since(Instant::now());
+            self.round(&mut memories, rare_in);
+            if rare_in.is_zero() {
+                rare_at = Instant::now() + RARE_ROUND;
+            }
         }
     }
 
     fn promote(&self, _promotion: &Promotion) -> Result<(), LoadError> {
         *self.promoted_at.lock() = self.shared.now();
+        self.shared.reads.ordered.passes.lock().clear();
         self.scheduler.wake();
         Ok(())
     }
 
     fn wake(&self) {
         self.scheduler.wake();
+    }
+
+    /// Not at once, or each read at a barrier would cause a round.
+    fn order_awaited(&self) {
+        self.scheduler.wake_in(ROUND);
     }
 
     fn topic_deleted(&self, topic: &str) {
@@ -289,6 +348,13 @@ impl Subsystem for Orders {
 
     fn group_deleted(&self, group: &str) {
         self.rejected.lock().retain(|key, _| key.1 != group);
+        // Another group of that name must not inherit the clearance.
+        for (topic, order) in self.all() {
+            self.withdraw_pass(&topic, group);
+            if order.plan.cleared.contains_key(group) {
+                self.shared.note_held_back(&topic);
+            }
+        }
     }
 
     fn metrics(&self, page: &mut Page) {

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** no request changes the list itself; it only states a wish.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use rmq_protocol::{
     body::TopicConfig,
@@ -34,6 +34,9 @@ pub(crate) fn status(orders: &Arc<Orders>, call: &Call<'_>) -> Answer {
     if *survey.latest() != survey.plan {
         orders.adopt(topic, |_| Ok(survey.latest().clone()))?;
         survey = orders.survey(topic, &mut masters)?;
+    }
+    if survey.next(0).is_some() {
+        orders.shared.await_order(topic, Duration::ZERO);
     }
     let status = survey.status(orders.shared.now().millis());
     Ok(success().with_body(status.to_json()))
@@ -87,6 +90,11 @@ pub(crate) fn sync(orders: &Arc<Orders>, call: &Call<'_>) -> Answer {
     let (header, plan): (TopicHeader<'_>, _) = (call.decode()?, OrderPlan::from_json(call.body)?);
     if plan.list.version > 0 && is_legal(&plan.list.queues) {
         orders.adopt(&header.topic, |_| Ok(plan))?;
+    }
+    // A master asks the leader for as long as its barrier holds a consumer group back.
+    let own = orders.stored(&header.topic).plan;
+    if orders.leads(&own) && own.floor < own.list.version {
+        orders.shared.await_order(&header.topic, Duration::ZERO);
     }
     Ok(success().with_body(orders.report(&header.topic)?.to_json()))
 }

@@ -1,12 +1,20 @@
 //! The barrier under random schedules: producers with old routes, slow consumers, and lost requests and responses.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use proptest::{prelude::*, test_runner::RngSeed};
-use rmq_protocol::order::{KeptOrder, OrderChange, OrderPlan, OrderReport, QueueCounts, QueueList};
+use rmq_protocol::order::{
+    KeptOrder, Newcomers, OrderChange, OrderPlan, OrderReport, QueueCounts, QueueList,
+};
 use rmq_types::Timestamp;
 
-use super::barrier::{self, Survey};
+use super::{
+    Memory,
+    barrier::{self, Pace, Survey},
+};
 use crate::shared::order::{admit, limit};
 
 const GROUPS: [&str; 3] = ["a", "b", "c"];
@@ -172,6 +180,93 @@ fn a_group_that_returns_with_a_list_that_was_given_up_takes_the_new_one() {
     assert_eq!(limit(&world.members[0].order, "slow", 0), Some(1));
     let order = world.members[0].sync(&again).order.unwrap();
     assert_eq!((limit(&order, "slow", 0), order.plan), (None, again));
+}
+
+#[test]
+fn a_finished_change_is_compared_often_only_while_a_consumer_group_waits() {
+    use Pace::{EachRound, Never, Rarely};
+    let paces = |world: &World, is_awaited| {
+        [0, 1, 2].map(|at| barrier::pace(&world.members[at].order, GROUPS[at], is_awaited))
+    };
+    let mut world = World::new();
+    assert_eq!(paces(&world, true), [Never; 3]);
+    world.send(0, 0);
+    world.wish([0, 1, 1]);
+    world.settle(0);
+    assert_eq!(paces(&world, false), [EachRound, EachRound, Rarely]);
+    world.settle(1);
+    assert_eq!(paces(&world, false), [Rarely; 3]);
+    assert_eq!(paces(&world, true), [EachRound; 3]);
+}
+
+#[test]
+fn a_group_passes_a_silent_broker_group_only_if_that_will_give_it_no_old_message() {
+    let mut world = World::new();
+    world.send(0, 0);
+    world.wish([1, 1, 0]);
+    world.settle(0);
+    world.settle(1);
+    let plan = world.members[0].order.plan.clone();
+    let mut silent = world.members[0].sync(&plan);
+    silent.newcomers.get_or_insert_default().skip_old_part = true;
+    let mut own = world.members[1].sync(&plan);
+    own.readers.insert("new".into(), own.stranger);
+    own.newcomers = Some(Newcomers {
+        skip_old_part: true,
+        beyond_barrier: ["new".to_owned()].into(),
+    });
+    let passing = |edit: fn(&mut Survey, &mut OrderReport)| {
+        let mut last = silent.clone();
+        let mut survey = Survey {
+            plan: plan.clone(),
+            reports: [("b".to_owned(), own.clone())].into(),
+            silent: vec!["a".to_owned()],
+        };
+        edit(&mut survey, &mut last);
+        Vec::from_iter(survey.passing(&[("a".to_owned(), last)].into()))
+    };
+    assert_eq!(passing(|_, _| {}), ["new"]);
+    assert_eq!(
+        passing(|_, last| last.stranger.part = 2),
+        ["fast", "new", "slow"]
+    );
+    let obstacles: [fn(&mut Survey, &mut OrderReport); 7] = [
+        |survey, _| survey.plan.is_draining = true,
+        |survey, _| survey.plan.former = ["never heard".to_owned()].into(),
+        |survey, last| {
+            survey.reports.get_mut("b").unwrap().readers = [("new".into(), last.stranger)].into();
+        },
+        |_, last| last.newcomers = None,
+        |_, last| last.newcomers = Some(Newcomers::default()),
+        |_, last| last.readers = [("new".into(), last.stranger)].into(),
+        |_, last| last.order = Some(KeptOrder::default()),
+    ];
+    for (index, obstacle) in obstacles.into_iter().enumerate() {
+        assert!(passing(obstacle).is_empty(), "obstacle {index}");
+    }
+}
+
+#[test]
+fn a_leader_rests_once_all_groups_are_cleared_unless_a_master_runs_an_earlier_release() {
+    let mut world = World::new();
+    world.send(0, 0);
+    world.wish([1, 0, 0]);
+    let mut memory = Memory {
+        awaited_until: Some(Instant::now() + Duration::from_hours(1)),
+        ..Memory::default()
+    };
+    for (reader, is_earlier, is_awaited) in [(0, false, true), (1, true, true), (1, false, false)] {
+        world.settle(reader);
+        let plan = world.members[0].order.plan.clone();
+        let mut report = world.members[0].sync(&plan);
+        report.newcomers = (!is_earlier).then(Newcomers::default);
+        memory.note(&Survey {
+            plan,
+            reports: [("a".to_owned(), report)].into(),
+            silent: Vec::new(),
+        });
+        assert_eq!(memory.is_awaited(true), is_awaited);
+    }
 }
 
 fn event() -> impl Strategy<Value = Event> {

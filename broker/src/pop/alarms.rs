@@ -19,6 +19,8 @@ use crate::shared::Scheduler;
 
 /// How often a sealed broker checks whether its alarms may ring again.
 const SEALED_PAUSE: Duration = Duration::from_secs(1);
+/// How often waiting pops move past the messages that their filters reject, which count as lag until then.
+const CATCH_UP_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 struct State {
@@ -80,8 +82,16 @@ impl Alarms {
     }
 }
 
+/// Sets an alarm if a waiting pop has rejected a message.
+pub(super) fn catch_up_soon(pops: &Pops) {
+    if pops.waits.has_behind() {
+        pops.alarms.scheduler.wake_in(CATCH_UP_EVERY);
+    }
+}
+
 /// The thread.
 pub(super) fn run(pops: &Pops) {
+    let mut caught_up_at = Instant::now();
     while pops.alarms.scheduler.wait() {
         recovery::go_on(pops);
         if pops.shared.role.is_sealed() {
@@ -96,6 +106,11 @@ pub(super) fn run(pops: &Pops) {
         for held in pops.waits.expire(pops.now().steady) {
             handler::answer_now(pops, held);
         }
+        if pops.waits.has_behind() && caught_up_at.elapsed() >= CATCH_UP_EVERY {
+            caught_up_at = Instant::now();
+            handler::serve_woken(pops, pops.waits.take_behind());
+        }
+        catch_up_soon(pops);
         if let Some(deadline) = pops.waits.next_deadline() {
             pops.alarms.note_deadline(deadline);
         }

@@ -224,6 +224,7 @@ pub(crate) fn waiting_groups(pops: &Pops, topic: &str) -> usize {
 /// Messages came: those that wait for them look again.
 pub(crate) fn arrived(pops: &Pops, topic: &str, queue: u32, arrivals: &[Arrival]) {
     handler::serve_woken(pops, pops.waits.arrived(topic, queue, arrivals));
+    alarms::catch_up_soon(pops);
 }
 
 /// The same for at most `limit` groups after `last_group`, which it advances. Returns whether more may be left.
@@ -245,6 +246,7 @@ pub(crate) fn wake_slice(
             .arrived_for(last_group.insert(group), topic, queue, messages);
         work += woken.len().max(1);
         handler::serve_woken(pops, woken);
+        alarms::catch_up_soon(pops);
     }
     true
 }

@@ -22,7 +22,12 @@ use super::{Cell, Pops, archived, figures::note_taken, priority, step, wake_cell
 use crate::{
     metadata::PERM_READ,
     pull,
-    shared::{Filter, Queues, Shared, ledger::Charge, limits::Reading, order::cut},
+    shared::{
+        Filter, Queues, Shared,
+        ledger::Charge,
+        limits::Reading,
+        order::{cut, old_end},
+    },
 };
 
 /// Reads of one queue in one pop: more only when a filter leaves everything out.
@@ -230,13 +235,27 @@ fn place_all(pops: &Pops, wish: &Wish) {
     for cell in cells.chain([Arc::clone(&first)]) {
         let id = cell.place.queue as i32;
         if pops.offsets().committed(topic, group, id).is_none() {
-            let bounds = bounds(&pops.shared, &cell, None);
+            let mut bounds = bounds(&pops.shared, &cell, None);
+            if let Some(end) = start_after_old_part(wish, id, &bounds) {
+                pops.offsets().commit(topic, group, id, end);
+                bounds.stored = Some(QueueOffset::new(end.unsigned_abs()));
+            }
             step(pops, &cell, |queue, _, out| {
                 queue.start(Init::Max, &bounds, out);
             });
         }
     }
     first.placed.fetch_max(count, Ordering::Release);
+}
+
+/// A group that begins at the end gets a queue's last message, but not one from before a finished change of the
+/// topic's list: it may already have later messages of that key.
+fn start_after_old_part(wish: &Wish, queue: i32, bounds: &Bounds) -> Option<i64> {
+    let order = wish.topic.kept_order.as_ref()?;
+    let end = old_end(order, queue);
+    let begins_at_first = bounds.min.get() == 0 && bounds.first_in_memory;
+    let is_last_old = (bounds.max.get()..=bounds.end.get()).contains(&end.unsigned_abs());
+    (is_last_old && !begins_at_first && !order.plan.is_draining).then_some(end)
 }
 
 /// Pops. Waits for the disk only where `on_disk` says that it was come to before.
@@ -255,6 +274,12 @@ pub(crate) fn take(pops: &Pops, wish: &Wish, on_disk: Option<OnDisk>) -> Result<
     let WishKind::Pop { max, init, .. } = wish.kind else {
         return Ok(taken);
     };
+    if wish.topic.kept_order.is_some() {
+        let topic = &wish.topic.topic_name;
+        let starts = shared.tables.reopened_at(topic);
+        pops.offsets()
+            .start_at(topic, &wish.group.group_name, starts);
+    }
     if init == Init::Max {
         place_all(pops, wish);
     }

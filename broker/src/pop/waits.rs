@@ -8,7 +8,7 @@ use std::{
     collections::BTreeSet,
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering, fence},
+        atomic::{AtomicBool, AtomicUsize, Ordering, fence},
     },
     time::Instant,
 };
@@ -59,6 +59,7 @@ pub(crate) struct Waits {
     outdated: Mutex<Vec<Held>>,
     /// Shared with the store's listener.
     count: Arc<AtomicUsize>,
+    has_behind: AtomicBool,
 }
 
 impl Waits {
@@ -71,6 +72,7 @@ impl Waits {
             }),
             outdated: Mutex::default(),
             count,
+            has_behind: AtomicBool::new(false),
         }
     }
 
@@ -83,6 +85,8 @@ impl Waits {
         let mut state = self.state.lock();
         let result = change(&mut state);
         self.count.store(state.held.len(), Ordering::Release);
+        self.has_behind
+            .store(state.polls.has_behind(), Ordering::Release);
         // See `arrival`: the caller looks for messages once more after this.
         fence(Ordering::SeqCst);
         result
@@ -207,6 +211,16 @@ impl Waits {
     /// Takes those whose time is over.
     pub(super) fn expire(&self, now: Moment) -> Vec<Held> {
         self.taken(|state, woken| state.polls.expire(now, woken))
+    }
+
+    /// See [`Polls::has_behind`]. Takes no lock.
+    pub(super) fn has_behind(&self) -> bool {
+        self.has_behind.load(Ordering::Acquire)
+    }
+
+    /// See [`Polls::wake_behind`].
+    pub(super) fn take_behind(&self) -> Vec<Held> {
+        self.taken(|state, woken| state.polls.wake_behind(woken))
     }
 
     /// Takes those of a topic.

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use rmq_protocol::{
+    body::TopicConfig,
     header::{
-        GetMaxOffset, OffsetResponse, QueryConsumerOffset, QueueHeader, SearchOffset,
-        TimestampResponse, UpdateConsumerOffset,
+        GetMaxOffset, OffsetResponse, PULL_COMMIT_OFFSET, PullMessage, QueryConsumerOffset,
+        QueueHeader, SearchOffset, TimestampResponse, UpdateConsumerOffset,
     },
     remoting::{Command, response_code},
 };
@@ -26,6 +27,24 @@ fn queue_number(id: i32) -> u32 {
     u32::try_from(id).unwrap_or(u32::MAX)
 }
 
+/// Tools and broadcasting groups commit nothing, so they read even if there is no room to note their progress.
+pub(super) fn admit_progress(
+    shared: &Shared,
+    call: &Call<'_>,
+    topic: &TopicConfig,
+    header: &PullMessage<'_>,
+) -> Result<(), Failure> {
+    let group = &header.consumer_group;
+    let commits = header.sys_flag & PULL_COMMIT_OFFSET != 0;
+    if commits {
+        shared.before_commit(topic, group, header.queue_id, header.commit_offset);
+    }
+    match shared.admit_offset(call, topic, group, header.queue_id) {
+        Err(failure) if commits || shared.is_reader(&header.topic, group) => Err(failure),
+        _ => Ok(()),
+    }
+}
+
 /// Code 14.
 pub(crate) fn query(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     let offsets = shared.tables.offsets();
@@ -38,7 +57,13 @@ pub(crate) fn query(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     shared.role.check_knows_groups()?;
     shared.role.check_tables_complete()?;
     if header.set_zero_if_not_found != Some(false) && begins_at_0(shared, &header)? {
-        return Ok(offset_answer(0));
+        // In this order, because the group may have just replaced the stand-in.
+        let reopened = shared
+            .tables
+            .reopened_at(&header.topic)
+            .remove(&header.queue_id);
+        let own = offsets.committed(&header.topic, &header.consumer_group, header.queue_id);
+        return Ok(offset_answer(own.or(reopened).unwrap_or(0)));
     }
     Err(Failure::new(
         response_code::QUERY_NOT_FOUND,
@@ -99,6 +124,12 @@ pub(crate) fn update(shared: &Arc<Shared>, call: &Call<'_>) -> Result<Option<Com
         )));
     }
     shared.admit_offset(call, &topic, &header.consumer_group, header.queue_id)?;
+    shared.before_commit(
+        &topic,
+        &header.consumer_group,
+        header.queue_id,
+        header.commit_offset,
+    );
     let outcome = shared.tables.offsets().commit(
         &header.topic,
         &header.consumer_group,

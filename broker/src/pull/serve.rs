@@ -320,7 +320,7 @@ fn admit<'a>(
         return Err(forbidden(5, remark));
     }
     if header.sys_flag & PULL_COMMIT_OFFSET != 0 || !rmq_types::light::is_light(&header.topic) {
-        shared.admit_offset(call, &topic, group, header.queue_id)?;
+        super::offset::admit_progress(shared, call, &topic, &header)?;
     }
     let (filter, text) = filter_of(shared, &header, &config)?;
     let reading = shared.access.reading(call, &header.topic, group)?;
@@ -709,7 +709,7 @@ fn note(shared: &Shared, header: &PullMessage<'_>, charge: &Charge, outcome: &Re
     let (topic, mut group) = (&*header.topic, &*header.consumer_group);
     let offsets = shared.tables.offsets();
     let span = (header.queue_offset, outcome.next);
-    offsets.note_pull(topic, group, header.queue_id, span);
+    let is_noted = offsets.note_pull(topic, group, header.queue_id, span);
     if outcome.messages.is_empty() {
         shared.stats.missed();
         return;
@@ -718,7 +718,7 @@ fn note(shared: &Shared, header: &PullMessage<'_>, charge: &Charge, outcome: &Re
         shared.note_cold_read(group, outcome.bytes);
     }
     let (count, bytes) = (outcome.messages.len() as u64, outcome.bytes as u64);
-    if rmq_types::light::split(topic).is_some() {
+    if !is_noted || rmq_types::light::split(topic).is_some() {
         group = shared.counted_group(&charge.payer, Stat::GroupGetNums, topic, group);
     }
     shared.stats.delivered(topic, group, count, bytes);

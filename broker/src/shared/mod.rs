@@ -149,6 +149,8 @@ pub(crate) struct Reads {
     pub cold: ColdReads,
     /// Bytes behind the end of the log within which a reader does not lag.
     pub memory_window: u64,
+    /// Who waits at the barriers of topics that keep their order, and who may pass.
+    pub ordered: order::OrderedReads,
     /// Compiled SQL92 expressions.
     pub selectors: Mutex<filter::Selectors>,
 }
@@ -328,7 +330,11 @@ impl Shared {
         self.role.check_tables_complete()?;
         let made = SubscriptionGroupConfig::named(group);
         let thing = (ledger::key(&[group]), ledger::group_bytes(&made));
-        self.charge(call, ledger::Kept::Group, [thing])?;
+        let charged = self.charge(call, ledger::Kept::Group, [thing]);
+        // The tools must be able to read a full broker, and their group is only one row.
+        if group != system::TOOLS_GROUP {
+            charged?;
+        }
         self.tables.groups().put_if_absent(made, self.now())?;
         self.tables.group(group)
     }

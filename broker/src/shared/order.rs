@@ -2,19 +2,43 @@
 //!
 //! **Invariant:** a read is cut by the settings as they are after it, so it cannot miss a barrier before its messages.
 
-use std::collections::HashMap;
+use std::{
+    collections::{BTreeSet, HashMap},
+    time::Duration,
+};
 
 use parking_lot::{Mutex, RwLock};
 use rmq_protocol::{
     body::TopicConfig,
-    order::{self, CHANGING, KeptOrder},
+    order::{self, CHANGING, KeptOrder, QueueList},
     remoting::response_code,
 };
 use rmq_store::{ReadOutcome, ReadStatus};
 use rmq_types::Timestamp;
 
 use super::{Failure, Shared, Tables, change_log};
-use crate::files::PersistError;
+use crate::{files::PersistError, metadata::UNKNOWN_READERS};
+
+/// How long a consumer group counts as held back after its last read. It outlasts a long poll.
+const HELD_BACK_FOR: Duration = Duration::from_mins(1);
+
+/// The reads of topics that keep their order.
+#[derive(Default)]
+pub(crate) struct OrderedReads {
+    /// By topic, what [`Shared::await_order`] has asked for since the last round.
+    pub(crate) awaited: Mutex<HashMap<String, Duration>>,
+    /// By topic.
+    pub(crate) passes: Mutex<HashMap<String, Pass>>,
+}
+
+/// The consumer groups that this master lets through a barrier while the leader cannot clear them.
+#[derive(Default)]
+pub(crate) struct Pass {
+    pub(crate) list: QueueList,
+    pub(crate) groups: BTreeSet<String>,
+    /// Counts the resets of offsets, each of which outdates a survey that is under way.
+    pub(crate) resets: u64,
+}
 
 /// The sends to topics that keep their order.
 #[derive(Default)]
@@ -52,6 +76,13 @@ pub(crate) fn limit(order: &KeptOrder, group: &str, queue: u32) -> Option<i64> {
     let last = *cleared.unwrap_or(&order.plan.floor);
     let (_, ends) = order.ends.iter().find(|(part, _)| *part >= last)?;
     Some(ends.get(queue as usize).copied().unwrap_or(0))
+}
+
+/// Where the newest part begins in a queue.
+pub(crate) fn old_end(order: &KeptOrder, queue: i32) -> i64 {
+    let ends = order.ends.last().map(|(_, ends)| ends);
+    let end = ends.and_then(|it| it.get(usize::try_from(queue).ok()?));
+    end.copied().unwrap_or(0)
 }
 
 /// Makes a read from `from` look as if the queue ended at `limit`.
@@ -106,7 +137,63 @@ impl Shared {
         let limit = may_lag
             .then_some(0)
             .or_else(|| limit(order, group, queue).filter(|_| is_member));
-        limit.filter(|_| self.is_reader(&topic.topic_name, group))
+        let limit = limit.filter(|_| self.is_reader(&topic.topic_name, group))?;
+        self.note_held_back(&topic.topic_name);
+        let passes = self.reads.ordered.passes.lock();
+        let pass = passes.get(&topic.topic_name).filter(|_| !order.is_held);
+        let has_pass =
+            pass.is_some_and(|it| it.list == order.plan.list && it.groups.contains(group));
+        drop(passes);
+        (!has_pass || !self.role.leads()).then_some(limit)
+    }
+
+    /// Precedes a commit, which may take a group into the old part, or out of it after reads from a replica.
+    pub(crate) fn before_commit(&self, topic: &TopicConfig, group: &str, queue: i32, offset: i64) {
+        let Some(order) = &topic.kept_order else {
+            return;
+        };
+        let name = topic.topic_name.as_str();
+        let goes_back = (0..old_end(order, queue)).contains(&offset)
+            && self.tables.offsets().committed(name, group, queue) > Some(offset);
+        if goes_back
+            || self
+                .order_limit(topic, group, queue.unsigned_abs())
+                .is_some()
+        {
+            self.note_held_back(name);
+        }
+    }
+
+    /// Whether a new group that asks to begin at the end gets nothing of the old part here. In a young queue it begins
+    /// at the first message all the same, as with Java. May wait for the disk.
+    pub(crate) fn newcomers_skip_old_part(&self, topic: &TopicConfig, order: &KeptOrder) -> bool {
+        let name = topic.topic_name.as_str();
+        let log_end = self.store.max_offset().get();
+        let is_young = |queue: i32| match self.store.log_offset_of(name, queue.unsigned_abs(), 0) {
+            Ok(Some(first)) => log_end.saturating_sub(first.get()) < self.reads.memory_window,
+            Ok(None) => false,
+            Err(_) => true,
+        };
+        let is_new = |queue| self.tables.offsets().contains(name, UNKNOWN_READERS, queue);
+        let mut old = (0..topic.read_queue_nums).filter(|it| old_end(order, *it) > 0);
+        !order.plan.is_draining && !old.any(|queue| is_new(queue) || is_young(queue))
+    }
+
+    /// A consumer group has yet to pass the barrier of a topic.
+    pub(crate) fn note_held_back(&self, topic: &str) {
+        self.await_order(topic, HELD_BACK_FOR);
+    }
+
+    /// Has the masters compare their progress in a topic once, and for so long while any consumer group is not cleared.
+    pub(crate) fn await_order(&self, topic: &str, time: Duration) {
+        let mut awaited = self.reads.ordered.awaited.lock();
+        if let Some(known) = awaited.get_mut(topic) {
+            *known = time.max(*known);
+        } else {
+            awaited.insert(topic.to_owned(), time);
+            drop(awaited);
+            self.each_subsystem(|it| it.order_awaited());
+        }
     }
 
     /// Changes what is stored with a topic that keeps its order; returns whether it differs. Waits for the disk, but

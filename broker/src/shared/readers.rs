@@ -1,9 +1,12 @@
 //! Who reads a topic, and where those groups begin in its new queues.
 //!
-//! **Invariant:** a queue appears in no route before this broker's readers of its topic have offset 0 in it. Until
-//! `new_queues` has done the same for the readers on other broker groups, every group begins there.
+//! **Invariant:** a queue appears in no route before this broker's readers of its topic have an offset in it. Until
+//! `new_queues` has done the same for the readers on other broker groups, every group begins there too.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use rmq_protocol::{
     body::{MessageModel, PERM_READ, TopicConfig},
@@ -30,6 +33,13 @@ impl Tables {
         // In this order, because the group may have just replaced the stand-in.
         let has_offset = |group| self.offsets().committed(topic, group, queue).is_some();
         has_offset(UNKNOWN_READERS) || has_offset(group)
+    }
+
+    /// Where every group begins in the queues that have just opened again, until the topic's readers are known.
+    pub(crate) fn reopened_at(&self, topic: &str) -> BTreeMap<i32, i64> {
+        let mut starts = self.offsets().of_group(topic, UNKNOWN_READERS);
+        starts.retain(|_, start| *start > 0);
+        starts
     }
 }
 
@@ -60,22 +70,49 @@ impl Shared {
         for config in topics {
             let topic = config.topic_name.as_str();
             let before = self.tables.topics().get(topic);
-            let added = before.map_or(0, |it| readable_queues(&it))..readable_queues(config);
+            let added = before.as_deref().map_or(0, readable_queues)..readable_queues(config);
+            if added.end < added.start && before.as_ref().is_some_and(|it| it.kept_order.is_some())
+            {
+                // The others must hear that they no longer need this group before it is stopped.
+                self.await_order(topic, Duration::ZERO);
+            }
             if added.is_empty() {
                 continue;
             }
             has_any = true;
+            let start = |queue| before.as_ref().and_then(|it| self.closed_at(it, queue));
+            let added: Vec<_> = added
+                .map(|queue| (queue, start(queue).unwrap_or(0)))
+                .collect();
             for group in self.readers_of(topic) {
-                has_readers |= offsets.start_at_0(topic, &group, added.clone());
+                has_readers |= offsets.start_at(topic, &group, added.iter().copied());
             }
             if !self.settings.get().namesrv_addr.is_empty() {
-                offsets.start_at_0(topic, UNKNOWN_READERS, added);
+                offsets.start_at(topic, UNKNOWN_READERS, added);
             }
         }
         if has_readers {
             offsets.flush(self.now())?;
         }
         Ok(has_any)
+    }
+
+    /// The end of an unreadable queue that a finished change took off a fixed list. A group that began since has read
+    /// later messages of its keys.
+    fn closed_at(&self, topic: &TopicConfig, queue: i32) -> Option<i64> {
+        let order = topic.kept_order.as_ref()?;
+        let was_open_at_change = order
+            .ends
+            .last()
+            .is_some_and(|it| (queue as usize) < it.1.len());
+        let is_draining = order.plan.is_draining && was_open_at_change;
+        let is_finished = order.plan.list.version > 1 && !is_draining;
+        let is_closed = queue >= topic.read_queue_nums || topic.write_queue_nums == 0;
+        let end = || {
+            self.volume_bounds(&topic.topic_name, queue.unsigned_abs())
+                .next
+        };
+        (is_finished && is_closed).then(end)
     }
 
     /// Follows the change of the topics, and precedes any message in their new queues.

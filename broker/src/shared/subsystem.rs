@@ -60,6 +60,9 @@ pub(crate) trait Subsystem: Send + Sync {
     /// A topic has got queues that consumers did not see before.
     fn queues_added(&self) {}
 
+    /// A consumer group may be waiting at the barrier of a topic that keeps its order. Must not block.
+    fn order_awaited(&self) {}
+
     /// A tool has asked this master to upload or seal its log: logs what the archive should have. On a worker.
     fn before_upload(&self) {}
 

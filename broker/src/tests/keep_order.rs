@@ -1,5 +1,8 @@
 //! Topics that keep their order, on two broker groups with a NameServer.
 
+mod finished;
+mod transactions;
+
 use std::time::Duration;
 
 use rmq_namesrv::NameServer;
@@ -91,13 +94,20 @@ struct Pair {
 
 impl Pair {
     async fn start(attributes: &str) -> Self {
+        Self::start_with(attributes, "").await
+    }
+
+    async fn start_with(attributes: &str, settings: &str) -> Self {
         let (folder, io) = (
             TempDir::new().unwrap(),
             IoThreads::start(1, "names").unwrap(),
         );
         let names = name_server(&io, folder.path(), 0);
         let start = async |name: &str, writable| {
-            let lines = format!("namesrvAddr={}\nbrokerName={name}", names.local_addr());
+            let lines = format!(
+                "namesrvAddr={}\nbrokerName={name}\n{settings}",
+                names.local_addr()
+            );
             let broker = TestBroker::start_with(&lines).await;
             ok(broker.put_topic(topic(1, writable), Some(attributes)).await);
             broker.group("G").await;

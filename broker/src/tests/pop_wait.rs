@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::{
-    body::TopicConfig,
+    body::{ConsumeStatsList, TopicConfig},
     header::{DecodeHeader, PollingInfoResponse},
     remoting::{Command, request_code as code},
 };
@@ -291,4 +291,35 @@ async fn a_pop_that_was_forbidden_while_it_waited_gets_no_message() {
         let (popped, ()) = tokio::join!(broker.pop(&LONG), forbidding);
         refused(&popped.command, 16, what);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_waiting_pop_filters_out_is_no_lag() {
+    let broker = TestBroker::to_pop(1, "").await;
+    broker.send(TOPIC, "untagged").await;
+    let red = Ask {
+        tags: Some("red"),
+        ..LONG
+    };
+    let send = async {
+        for _ in 0..2 {
+            pops_wait(&broker, 1).await;
+            ok(broker
+                .send_to((TOPIC, 0), "other", &[("TAGS", "blue")])
+                .await);
+            eventually("the group has no lag", async || {
+                let fields = [("isOrder", "false")];
+                let stats = broker
+                    .ask_with(code::GET_BROKER_CONSUME_STATS, &fields)
+                    .await;
+                ConsumeStatsList::from_json(&stats.body).unwrap().total_diff == 0
+            })
+            .await;
+        }
+        ok(broker
+            .send_to((TOPIC, 0), "wanted", &[("TAGS", "red")])
+            .await);
+    };
+    let (popped, ()) = tokio::join!(broker.pop(&red), send);
+    assert_eq!(popped.bodies(), ["wanted"]);
 }

@@ -129,6 +129,23 @@ impl Transactions {
         }
     }
 
+    /// The open transactions of a topic that have lasted for so many milliseconds. Without an age, all that began
+    /// before this call and may be the topic's. Waits for the replicas.
+    pub(crate) fn count_open(&self, topic: &str, age_min: Option<i64>) -> Result<u64, Failure> {
+        let end = self.queues().ends().half;
+        if end == 0 {
+            return Ok(0);
+        }
+        // Only confirmed records can be read.
+        self.shared.wait_until_kept(self.shared.role.term())?;
+        let mut state = self.state.lock();
+        let ledger = self.refresh(&mut state)?;
+        let begun_by = age_min.map_or(i64::MAX, |age| self.clock.now() - age);
+        let halves = ledger.open().values().map(|it| &it.half);
+        let open = halves.filter(|it| *it.topic == *topic && it.stored_at <= begun_by);
+        Ok((open.count() + ledger.unread_before(end)) as u64)
+    }
+
     fn queues(&self) -> Queues<'_> {
         Queues(&self.shared, &self.clock)
     }

@@ -312,6 +312,11 @@ impl Ledger {
         self.unread.len()
     }
 
+    /// Those of [`Self::unread`] that lie before an offset of the half queue.
+    pub fn unread_before(&self, end: u64) -> usize {
+        self.unread.range(..end).count()
+    }
+
     /// Whether nothing is left to do until another transaction begins.
     pub fn is_idle(&self) -> bool {
         !self.changed && self.open.is_empty() && self.unread.is_empty()

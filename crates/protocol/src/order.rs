@@ -103,6 +103,16 @@ pub struct PartProgress {
     pub messages: u64,
 }
 
+/// What decides whether a new consumer group may pass the barrier while a broker group does not respond.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Newcomers {
+    /// A group that asks to begin at the end gets nothing of the earlier parts here.
+    pub skip_old_part: bool,
+    /// The groups that are further in a queue than the barrier lets them read. One that is not cleared began there.
+    pub beyond_barrier: BTreeSet<String>,
+}
+
 /// Response to [`SYNC_ORDER`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -117,7 +127,9 @@ pub struct OrderReport {
     pub readers: BTreeMap<String, PartProgress>,
     /// The progress of any other consumer group.
     pub stranger: PartProgress,
-    /// The unread messages of lite topics by consumer group, while a change is wanted.
+    /// Absent in releases up to 0.3, whose masters also do not ask the leader when a consumer group waits.
+    pub newcomers: Option<Newcomers>,
+    /// The unread messages of lite topics by consumer group, and the open transactions, while a change is wanted.
     pub lite: BTreeMap<String, u64>,
     /// Whether remoting producers send to the topic, or may.
     pub has_remoting_producers: bool,
@@ -158,7 +170,7 @@ impl std::fmt::Display for OrderPhase {
 /// A consumer group that has not finished the old part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderBlocker {
-    /// `%LMQ%` stands for lite topics without a subscriber.
+    /// `%LMQ%` stands for lite topics without a subscriber, and `%TRANSACTIONS%` for open transactions.
     pub group: String,
     /// What it has left.
     pub messages: u64,

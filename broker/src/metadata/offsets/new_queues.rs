@@ -7,18 +7,19 @@ use super::OffsetTable;
 pub(crate) const UNKNOWN_READERS: &str = "CID_RMQ_SYS_UNKNOWN_READERS";
 
 impl OffsetTable {
-    /// Gives a group offset 0 where it has none. Returns whether that changed anything.
-    pub(crate) fn start_at_0(
+    /// Gives a group an offset in each of these queues where it has none. Returns whether that changed anything.
+    pub(crate) fn start_at(
         &self,
         topic: &str,
         group: &str,
-        queues: impl Iterator<Item = i32>,
+        starts: impl IntoIterator<Item = (i32, i64)>,
     ) -> bool {
-        let (mut state, mut has_changed) = (self.lock(), false);
-        for queue in queues {
+        let mut state = self.lock();
+        let mut has_changed = false;
+        for (queue, start) in starts {
             let progress = state.progress(topic, group, queue);
             if progress.offset().is_none() {
-                progress.committed = Some(0);
+                progress.committed = Some(progress.pulled_from.map_or(start, |it| it.min(start)));
                 has_changed = true;
             }
         }

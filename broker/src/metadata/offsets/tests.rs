@@ -56,7 +56,8 @@ fn flushes_of_several_threads_take_turns() {
 fn a_deleted_topic_or_group_leaves_no_offset_of_any_kind() {
     let (_folder, table) = table();
     table.commit("t", "g", 0, 1);
-    table.note_pull("t", "g", 0, (0, 2));
+    table.reserve("t", "g", 0);
+    assert!(table.note_pull("t", "g", 0, (0, 2)));
     table.commit("u", "g", 0, 1);
     table.remove_topic("t");
     assert!(table.pulled("t", "g", 0).is_none());

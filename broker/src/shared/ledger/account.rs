@@ -112,7 +112,14 @@ impl Account {
         if matches!(kind, Kept::Read | Kept::Request) && own + (more.1 as i64) <= reserve {
             return Ok(());
         }
-        within(limit, pools.map(|it| bytes(it.1)), more.1)
+        // Only a connected producer can be asked to end the transactions that fill a share.
+        let open = self.usage[Kept::Transaction as usize].bytes.load(Relaxed);
+        let spared = if kind == Kept::Client {
+            open.min(limit.1 / 8 * share / 100)
+        } else {
+            0
+        };
+        within(limit, pools.map(|it| bytes(it.1) - spared), more.1)
     }
 
     #[cold]

@@ -324,3 +324,49 @@ async fn a_lite_group_keeps_no_statistics_of_a_former_parent() {
         assert_eq!(stats.contains(Stat::GroupAckNums, "P@L"), is_kept);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn broadcast_consumers_and_tools_read_without_room_for_their_progress() {
+    let mut broker = TestBroker::start().await;
+    broker.topic("T", 1).await;
+    broker.send("T", "x").await;
+    broker.group("radio").await;
+    broker.group("G").await;
+    broker.restart_with("storedStateBytesMax=1").await;
+    broker.broadcast("client", "radio", &["T"]).await;
+    for group in ["radio", "TOOLS_CONSUMER"] {
+        assert_eq!(broker.pull(group, ("T", 0), 0).await.bodies, ["x"]);
+        let shared = broker.shared();
+        assert!(!shared.tables.offsets().contains("T", group, 0));
+        assert!(
+            !shared
+                .stats
+                .contains(Stat::GroupGetNums, &format!("T@{group}"))
+        );
+    }
+    refused(
+        &broker.call(pull("G", "T")).await,
+        215,
+        "storedStateBytesMax",
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_user_whose_transactions_fill_its_share_can_connect_a_producer_to_end_them() {
+    let broker = Secured::start("sessionStateBytesMax=1048576").await;
+    let user = broker.user("a", ALL).await;
+    ok(broker.call(send("T")).await);
+    let key = "sessionStateBytesMax";
+    broker
+        .fits(&user, key, |_| send_with("T", "TRAN_MSG=true"))
+        .await;
+    let beat = |number: usize| {
+        let producers = json!([{"groupName": format!("p{number}")}]);
+        with_body(
+            code::HEART_BEAT,
+            &json!({"clientID": "c", "producerDataSet": producers}),
+        )
+    };
+    ok(broker.call_as(&user, beat(0)).await);
+    assert!(broker.fits(&user, key, beat).await < 40);
+}

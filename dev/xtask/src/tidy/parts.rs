@@ -31,7 +31,7 @@ const USES: &[(&str, &str)] = &[
     ("kv", "access peers reads sessions store tables"),
     ("lite", "access reads sessions stats store tables"),
     ("migrate", "access peers sessions store tables"),
-    ("new_queues", "peers sessions tables"),
+    ("new_queues", "peers reads sessions store tables"),
     ("order", "peers reads sessions store tables writes"),
     ("pop", "access peers reads sessions stats store tables"),
     ("pull", "access reads sessions stats store tables"),

@@ -30,7 +30,7 @@ const USES: &[(&str, &str)] = &[
     ("integrity", "peers reads store tables"),
     ("kv", "access peers reads sessions store tables"),
     ("lite", "access reads sessions stats store tables"),
-    ("migrate", "access peers sessions store tables"),
+    ("migrate", "access peers reads sessions store tables"),
     ("new_queues", "peers reads sessions store tables"),
     ("order", "peers reads sessions store tables writes"),
     ("pop", "access peers reads sessions stats store tables"),

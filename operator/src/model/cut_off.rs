@@ -14,8 +14,11 @@ impl GroupSeen {
     /// Whether nobody can reach the member, or an election needs it and it was started as a learner. A replica that is
     /// in sync with a master does its part whatever it advertises.
     pub(crate) fn is_cut_off(&self, pod: &PodSeen) -> bool {
-        let Some((sync, broker)) = self.sync.as_ref().zip(self.broker(pod.ordinal)) else {
+        let Some(broker) = self.broker(pod.ordinal) else {
             return false;
+        };
+        let Some(sync) = &self.sync else {
+            return broker.has_dead_address && self.pods.len() == 1;
         };
         let in_sync = self.in_sync(pod.ordinal);
         if let Some(master) = sync.master {

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** an address that is merely outdated, and still leads to the broker, does not count.
 
+use crate::live::addresses::still_used;
 use crate::live::objects::{ClusterHandle, cluster_ip};
 use crate::model::{Answer, GroupSeen};
 use k8s_openapi::api::core::v1::Pod;
@@ -30,7 +31,8 @@ pub(super) fn add(handle: ClusterHandle<'_>, index: i32, group: &mut GroupSeen) 
         };
         let for_clients = uses_cluster_ip
             && !has_own_address(&pod)
-            && is_dead("brokerIP1", facts.addresses.get(&name));
+            && is_dead("brokerIP1", facts.addresses.get(&name))
+            && !keeps_outside_service(handle, index);
         let for_replicas = broker.config.get("brokerIP2") != broker.config.get("brokerIP1")
             && is_dead("brokerIP2", facts.replication.get(&name));
         broker.has_dead_address = for_clients || for_replicas;
@@ -42,6 +44,14 @@ fn has_own_address(pod: &Pod) -> bool {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     let mut arguments = containers.flat_map(|container| container.args.iter().flatten());
     arguments.any(|argument| argument == "--advertise")
+}
+
+/// Whether the group still has a load balancer or a node port of an earlier listener, whose address is no ClusterIP.
+fn keeps_outside_service(handle: ClusterHandle<'_>, index: i32) -> bool {
+    still_used(handle, index)
+        .iter()
+        .filter_map(|name| handle.service(name)?.spec.as_ref()?.type_.clone())
+        .any(|kind| kind != "ClusterIP")
 }
 
 fn leads_nowhere(handle: ClusterHandle<'_>, host: &str) -> bool {

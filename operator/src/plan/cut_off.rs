@@ -7,7 +7,7 @@ use crate::model::{Component, GroupSeen, ObjectsState, RestartReason, WaitKind};
 
 pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
     let has_new_files = seen.objects == ObjectsState::Same;
-    if !has_new_files || draft.disturbs(index) {
+    if !has_new_files || draft.desired.hibernated || draft.disturbs(index) {
         return;
     }
     for pod in &seen.pods {

@@ -137,11 +137,12 @@ fn changes(draft: &mut Draft<'_>) {
     }
     let surplus = observed
         .groups
-        .keys()
-        .filter(|index| !desired.groups.contains_key(index));
-    for index in surplus {
+        .iter()
+        .filter(|(index, _)| !desired.groups.contains_key(index));
+    for (index, seen) in surplus {
         moves::abandon(draft, *index);
         drain::plan(draft, *index);
+        cut_off::plan(draft, *index, seen);
     }
     if !desired.hibernated {
         roll::plan(draft);

@@ -7,7 +7,7 @@
 use super::conditions::{Conditions, Truth, find};
 use super::health::{missing_on, name_server_name};
 use super::history::{EVICTION, history};
-use super::replication::{is_writable, lacking, read_routing, said};
+use super::replication::{dead_address, is_writable, lacking, read_routing, said};
 use super::{Facts, durability, view};
 use crate::model::units::{rounded_bytes, rounded_millis, shortened, sized, time};
 use crate::model::{
@@ -156,6 +156,9 @@ fn lost_master(seen: &GroupSeen) -> bool {
 fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
     if let Some(culprit) = seen.hung_master().and_then(|ordinal| seen.culprit(ordinal)) {
         return culprit;
+    }
+    if let Some(why) = dead_address(seen) {
+        return why;
     }
     if let (true, Some((has, min))) = (seen.is_writable(), lacking(facts, index, seen)) {
         return format!("{has} members are in sync, but replication.minInSync requires {min}");

@@ -3,7 +3,7 @@
 //! **Invariant:** each function sets one condition, whatever is there.
 
 use super::conditions::{Conditions, Truth, find};
-use super::replication::{failing_over, switching_over};
+use super::replication::{dead_address, failing_over, switching_over};
 use super::{Facts, migration, view};
 use crate::model::{
     Answer, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, SetSeen, StuckReason,
@@ -385,18 +385,14 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         let message = format!("pods of {name} cannot be created: {why}");
         return set(Truth::True, R::PodRefused, &message);
     }
-    for group in facts.observed.groups.values() {
-        let lost = group
-            .volumes
-            .values()
-            .find(|v| v.phase == VolumePhase::Lost);
-        if let Some(volume) = lost {
-            return set(
-                Truth::True,
-                R::VolumeLost,
-                &format!("volume {} is lost", volume.name),
-            );
-        }
+    let groups = facts.observed.groups.values();
+    let mut volumes = groups.flat_map(|group| group.volumes.values());
+    if let Some(volume) = volumes.find(|it| it.phase == VolumePhase::Lost) {
+        let message = format!("volume {} is lost", volume.name);
+        return set(Truth::True, R::VolumeLost, &message);
+    }
+    if let Some(message) = facts.observed.groups.values().find_map(dead_address) {
+        return set(Truth::True, R::NotReady, &message);
     }
     if let Some(halted) = roll::halted_by(facts.observed) {
         return set(

@@ -14,7 +14,25 @@ use rmq_operator_api::{
 
 /// Whether clients can send to a group: its master takes sends, and enough members have everything.
 pub(super) fn is_writable(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> bool {
-    group.is_writable() && lacking(facts, index, group).is_none()
+    group.is_writable() && lacking(facts, index, group).is_none() && !misleads_clients(group)
+}
+
+/// Whether the master's dead address is the one for clients. It may be only the one for replicas.
+fn misleads_clients(group: &GroupSeen) -> bool {
+    let master = group.master().and_then(|ordinal| group.broker(ordinal));
+    master.is_some_and(|master| {
+        let intended = master.intended_address.as_ref();
+        master.has_dead_address && intended.is_some_and(|it| *it != master.address)
+    })
+}
+
+/// The message for a master that responds to the operator, but not at the address that it advertises.
+pub(super) fn dead_address(group: &GroupSeen) -> Option<String> {
+    let master = group.master().filter(|at| group.has_dead_address(*at))?;
+    Some(format!(
+        "pod {} advertises an address that no Service has, and must restart",
+        group.pod(master)?.name
+    ))
 }
 
 /// Members in sync and how many there should be, when there are fewer.

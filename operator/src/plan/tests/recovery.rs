@@ -2,6 +2,8 @@
 //!
 //! **Invariant:** no last copy is deleted, no zone is lost, and the cluster comes to rest.
 
+mod addresses;
+mod leavers;
 mod life;
 
 use super::*;

@@ -62,3 +62,50 @@ async fn an_address_is_dead_once_no_service_has_it() {
     assert!(groups[&0].has_dead_address(0));
     assert!(!groups[&1].has_dead_address(0));
 }
+
+#[tokio::test]
+async fn the_address_of_a_load_balancer_that_is_being_left_is_not_dead() {
+    let mut scene = Scene::new("LoadBalancer").await;
+    scene.settle().await;
+    for (service, ip) in [
+        ("shop-broker-0-0", "127.0.0.8"),
+        ("shop-broker-1-0", "127.0.0.9"),
+    ] {
+        let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": ip}]}}});
+        scene.world.put(&path(Kind::Service, service), status);
+    }
+    scene.settle().await;
+    scene.assert_stable();
+    let listener = json!({"name": "clients", "type": "Internal", "port": scene.port - 100});
+    scene.world.edit(&json!({"listeners": [listener]}));
+    let group = &observe(&mut scene.world).await.groups[&0];
+    assert!(!group.broker(0).unwrap().has_dead_address);
+}
+
+#[tokio::test]
+async fn a_master_with_a_dead_address_is_reported_until_a_person_deletes_its_pod() {
+    let mut scene = Scene::new("Internal").await;
+    scene
+        .world
+        .edit(&json!({"updateStrategy": {"type": "OnDelete"}}));
+    scene.settle().await;
+    let renumbered = json!({"spec": {"clusterIP": "127.0.0.8"}});
+    scene
+        .world
+        .put(&path(Kind::Service, "shop-broker-0-0"), renumbered);
+    scene.settle().await;
+    assert_eq!(
+        scene.status()["groups"]["writable"],
+        1,
+        "{}",
+        scene.status()
+    );
+    assert_eq!(scene.condition("Ready")["reason"], "GroupNotWritable");
+    for kind in ["Ready", "Degraded", "Reconciling"] {
+        let message = scene.condition(kind)["message"].to_string();
+        assert!(message.contains("shop-broker-0-0 advertises"), "{message}");
+    }
+    scene.world.delete(&path(Kind::Pod, "shop-broker-0-0"));
+    scene.settle().await;
+    scene.assert_stable();
+}

@@ -72,3 +72,26 @@ fn a_move_whose_member_cannot_run_is_degraded() {
     let status = run(&mut world, &desired(&spec(1, "fast")), Some(status), 12);
     assert_eq!(status.phase, Some(Phase::Degraded));
 }
+
+#[test]
+fn a_pod_that_is_stuck_after_the_last_replacement_does_not_prolong_the_move() {
+    let (mut world, same, before) = running(&spec(1, "slow"));
+    let moving = run(
+        &mut world.clone(),
+        &desired(&spec(1, "fast")),
+        Some(before),
+        3,
+    );
+    world.observed.controllers.pods[0].ready = false;
+    let plan = Plan::default();
+    let is_moving = |world: &World| {
+        let status = cluster(&facts(world, &same, &plan, Some(&moving)), &[]);
+        says(&status, T::Progressing, "True", R::Moving)
+    };
+    assert!(is_moving(&world));
+    world.observed.controllers.pods[0].stuck = Some(Stuck {
+        reason: StuckReason::CrashLoop,
+        message: String::new(),
+    });
+    assert!(!is_moving(&world));
+}

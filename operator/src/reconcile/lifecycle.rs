@@ -14,7 +14,7 @@ use crate::resources::outcome::{NotApplied, Outcome, invalid};
 use crate::resources::quota::QuotaTables;
 use crate::runtime::context::{Context, ReconcileError};
 use crate::runtime::control::{Again, Reconcile};
-use crate::teams::grants;
+use crate::teams::{AdmissionError, grants};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 use rmq_admin::AdminClient;
@@ -152,10 +152,11 @@ impl<K: BrokerResource> Reconcile for K {
         // A team's object that was never admitted has nothing to delete.
         let is_held = self.finalizers().contains(&FINALIZER_BROKER_OBJECT.into());
         let was_admitted = is_held || !self.needs_grant();
+        let waits = is_held && self.deletes() && cluster.is_some_and(|it| awaits_grant(self, it));
         let hold = |held| context.set_finalizer(K::KIND, self, (FINALIZER_BROKER_OBJECT, held));
         if self.meta().deletion_timestamp.is_none() {
             let admitted = Box::pin(admit(self, handle)).await;
-            hold(deletes && (was_admitted || admitted.is_ok())).await?;
+            hold(waits || (deletes && (was_admitted || admitted.is_ok()))).await?;
             if let (Err((ConditionReason::NotGranted, _)), Some(handle)) = (&admitted, handle)
                 && (is_held && owns())
             {
@@ -167,6 +168,9 @@ impl<K: BrokerResource> Reconcile for K {
             };
             return report(self, context, applied).await;
         }
+        if waits && !broker_object::skips_cleanup(self) {
+            return report(self, context, Err(AdmissionError::GrantNotAccepted.into())).await;
+        }
         if let Some(handle) = handle.filter(|_| deletes && was_admitted)
             && let Err(why) = Box::pin(delete(self, handle)).await
         {
@@ -175,6 +179,17 @@ impl<K: BrokerResource> Reconcile for K {
         hold(false).await?;
         Ok(context.succeeded(self, None))
     }
+}
+
+/// Whether only the cluster's status lacks the object's grant, as it does after a restore. That is no withdrawal, so
+/// nothing else would end the rights of an object that is deleted meanwhile.
+fn awaits_grant<K: BrokerResource>(object: &K, cluster: &RocketMQCluster) -> bool {
+    object.needs_grant()
+        && cluster.metadata.deletion_timestamp.is_none()
+        && matches!(
+            grants::for_admission(cluster, object.own_namespace()),
+            Err(AdmissionError::GrantNotAccepted)
+        )
 }
 
 /// Whether a grant in force covers the object's name. A policy may name the user of any team.

@@ -101,6 +101,11 @@ impl Rig {
 
     /// Deletes an object, which no finalizer may keep.
     async fn delete(&self, object: &str) {
+        self.request_deletion(object).await;
+        assert_eq!(self.server.get(&at(object)), None);
+    }
+
+    async fn request_deletion(&self, object: &str) {
         self.server.handle(&api_server::Request {
             method: http::Method::DELETE,
             path: at(object),
@@ -111,7 +116,6 @@ impl Rig {
         if self.server.get(&at(object)).is_some() {
             self.reconcile(object).await;
         }
-        assert_eq!(self.server.get(&at(object)), None);
     }
 
     /// Sets `spec.teams` for an operator that watches the teams `a` and `a2`, and returns `status.teams`.

@@ -288,3 +288,40 @@ async fn a_user_keeps_its_share_when_the_default_grows_beyond_the_ceiling() {
     )
     .await;
 }
+
+#[tokio::test]
+async fn a_deletion_waits_for_a_restored_cluster_to_accept_its_grants_again() {
+    let rig = Rig::new().await;
+    let objects = ["a/aclpolicies/p", "a/users/a-x"];
+    rig.put_plain_user("plain", "enable", &[]);
+    rig.edit(objects[0], share("plain", &["a-t"]), "Applied")
+        .await;
+    rig.edit(objects[1], json!({}), "Applied").await;
+    rig.server.put(CLUSTER, json!({"status": {"teams": null}}));
+    for object in objects {
+        rig.reconcile(object).await;
+        rig.request_deletion(object).await;
+    }
+    rig.grant(grants()).await;
+    for object in objects {
+        rig.delete(object).await;
+    }
+    assert!(!rig.reads("plain", "a-t"));
+    assert!(!rig.master.lock().users.contains_key("a-x"));
+}
+
+#[tokio::test]
+async fn a_share_that_returns_with_a_snapshot_ends_with_a_second_deletion_of_its_policy() {
+    let rig = Rig::new().await;
+    let policy = "a/aclpolicies/p";
+    rig.put_plain_user("plain", "enable", &[]);
+    rig.edit(policy, share("plain", &["a-t"]), "Applied").await;
+    let snapshot = rig.master.lock().clone();
+    rig.delete(policy).await;
+    *rig.master.lock() = snapshot;
+    rig.grant(grants()).await;
+    assert!(rig.reads("plain", "a-t"));
+    rig.edit(policy, share("plain", &["a-t"]), "Applied").await;
+    rig.delete(policy).await;
+    assert!(!rig.reads("plain", "a-t"));
+}

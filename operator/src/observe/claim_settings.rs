@@ -5,14 +5,14 @@
 
 use crate::build::claim_metadata::{ClaimMetadata, group_storage};
 use crate::live::objects::ClusterHandle;
-use crate::live::workloads::claim_template;
-use crate::model::{ClaimEdit, ClaimSettingsSeen, Component, ObjectId};
+use crate::live::workloads::{claim_template, ordinal_of};
+use crate::model::{ClaimEdit, ClaimSettingsSeen, Component, ObjectId, Observed, VolumePhase};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use rmq_operator_api::{ControllerStorageSpec, RocketMQClusterSpec};
 use std::collections::BTreeMap;
 
-pub(super) fn read(handle: ClusterHandle<'_>) -> ClaimSettingsSeen {
+pub(super) fn read(handle: ClusterHandle<'_>, observed: &Observed) -> ClaimSettingsSeen {
     let store = &handle.context.stores.claims;
     let mut claims = store.of_cluster(handle.namespace(), &handle.cluster.name_any());
     claims.retain(|claim| claim.metadata.deletion_timestamp.is_none());
@@ -31,9 +31,13 @@ pub(super) fn read(handle: ClusterHandle<'_>) -> ClaimSettingsSeen {
             .iter()
             .filter(|claim| claim.name_any().starts_with(&prefix))
         {
-            let edit = edit(claim, &storage);
+            let class = storage
+                .attributes_class
+                .as_ref()
+                .filter(|_| stays_in_use(observed, component, &claim.name_any(), &storage));
+            let edit = edit(claim, &storage, class);
             if seen.pending.is_none() {
-                seen.pending = pending(claim, &storage, edit.as_ref());
+                seen.pending = pending(claim, class, edit.as_ref());
             }
             seen.edits.extend(edit);
         }
@@ -54,13 +58,17 @@ fn storages(spec: &RocketMQClusterSpec) -> Vec<(Component, ControllerStorageSpec
     all
 }
 
-fn edit(claim: &PersistentVolumeClaim, storage: &ControllerStorageSpec) -> Option<ClaimEdit> {
+fn edit(
+    claim: &PersistentVolumeClaim,
+    storage: &ControllerStorageSpec,
+    class: Option<&String>,
+) -> Option<ClaimEdit> {
     let before = ClaimMetadata::recorded_on(claim).with_record();
     let wanted = ClaimMetadata::of(storage).with_record();
     let labels = changes(claim.labels(), before.labels, wanted.labels);
     let annotations = changes(claim.annotations(), before.annotations, wanted.annotations);
     let requested = claim.spec.as_ref()?.volume_attributes_class_name.as_ref();
-    let class = attributes_class(claim, storage).filter(|class| Some(*class) != requested);
+    let class = class.filter(|class| Some(*class) != requested);
     if labels.is_empty() && annotations.is_empty() && class.is_none() {
         return None;
     }
@@ -86,22 +94,26 @@ fn changes(
     all
 }
 
-/// A volume that is about to move to another StorageClass may belong to another driver, and is left alone.
-fn attributes_class<'a>(
-    claim: &PersistentVolumeClaim,
-    storage: &'a ControllerStorageSpec,
-) -> Option<&'a String> {
-    let is_bound = claim.status.as_ref()?.phase.as_deref() == Some("Bound");
-    let stays = storage.class.is_none() || storage.class == claim.spec.as_ref()?.storage_class_name;
-    storage
-        .attributes_class
-        .as_ref()
-        .filter(|_| is_bound && stays)
+/// A volume that is about to move, or that a scale-in has left, may belong to another driver. Its StorageClass does
+/// not show that: admission or a restore may have given it another one than the manifest names.
+fn stays_in_use(
+    observed: &Observed,
+    component: Component,
+    claim: &str,
+    storage: &ControllerStorageSpec,
+) -> bool {
+    let volume = observed.volumes().find(|volume| volume.name == claim);
+    let Some((volume, set)) = volume.zip(component.set(observed)) else {
+        return false;
+    };
+    volume.phase == VolumePhase::Bound
+        && ordinal_of(claim).is_some_and(|ordinal| ordinal < set.replicas)
+        && !volume.is_outdated(Some(set), &storage.clone().into())
 }
 
 fn pending(
     claim: &PersistentVolumeClaim,
-    storage: &ControllerStorageSpec,
+    class: Option<&String>,
     edit: Option<&ClaimEdit>,
 ) -> Option<String> {
     let name = claim.name_any();
@@ -110,7 +122,7 @@ fn pending(
             "the labels and annotations of PVC {name} are being updated; if this lasts, see the operator's log"
         ));
     }
-    let class = attributes_class(claim, storage)?;
+    let class = class?;
     let status = claim.status.as_ref()?;
     if status.current_volume_attributes_class_name.as_ref() == Some(class) {
         return None;

@@ -31,7 +31,7 @@ pub(crate) async fn read(
     let status = handle.cluster.status.as_ref();
     UpkeepSeen {
         unrecorded_formats: state_format::unrecorded(handle, observed).await,
-        claim_settings: claim_settings::read(handle),
+        claim_settings: claim_settings::read(handle, observed),
         rosters,
         roster_indexes,
         default_quota: default_quota(handle, observed, desired).await,

@@ -111,3 +111,48 @@ async fn bound_claims_get_the_attributes_class_and_the_status_waits_for_the_driv
     scene.assert_stable();
     assert_eq!(scene.starts(), [1, 1]);
 }
+
+#[tokio::test]
+async fn a_claim_of_another_storage_class_gets_the_attributes_class_unless_it_is_to_move() {
+    for (class, expected) in [("standard", json!("fast")), ("other", Value::Null)] {
+        let mut scene = Scene::new("Internal").await;
+        set_storage(&mut scene, json!({"class": "standard"}));
+        scene.settle().await;
+        // As admission or a restore with a mapping of classes leaves it.
+        let mapped = json!({"spec": {"storageClassName": "encrypted"}});
+        scene.world.put(&claim_path(0), mapped);
+        set_storage(
+            &mut scene,
+            json!({"class": class, "attributesClass": "fast"}),
+        );
+        scene.settle().await;
+        let claim = &scene.world.objects[&claim_path(0)];
+        assert_eq!(claim["spec"]["volumeAttributesClassName"], expected);
+    }
+}
+
+#[tokio::test]
+async fn a_claim_that_a_scale_in_has_left_gets_no_attributes_class_and_is_not_awaited() {
+    let mut scene = Scene::new("Internal").await;
+    scene.settle().await;
+    let name = "data-shop-broker-0-1";
+    let at = path(Kind::PersistentVolumeClaim, name);
+    let mut leftover = scene.world.objects[&claim_path(0)].clone();
+    merge(
+        &mut leftover,
+        json!({"metadata": {"name": name, "uid": at}}),
+    );
+    scene.world.put(&at, leftover);
+    set_storage(&mut scene, json!({"attributesClass": "fast"}));
+    scene.settle().await;
+    for group in 0..2 {
+        let done = json!({"status": {"currentVolumeAttributesClassName": "fast"}});
+        scene.world.put(&claim_path(group), done);
+    }
+    scene.settle().await;
+    assert_eq!(
+        scene.world.objects[&at]["spec"].get("volumeAttributesClassName"),
+        None
+    );
+    scene.assert_stable();
+}

@@ -41,7 +41,7 @@ fn stalled(facts: &Facts<'_>, all: &Conditions<'_>) -> Option<(R, String)> {
 }
 
 fn reconciling(facts: &Facts<'_>, all: &Conditions<'_>) -> Option<(R, String)> {
-    if all.is_true(T::Stable) || facts.desired.paused || is_deferred(facts) {
+    if all.is_true(T::Stable) || facts.desired.paused {
         return None;
     }
     // A standby or a hibernated cluster is at rest without being ready.
@@ -51,6 +51,13 @@ fn reconciling(facts: &Facts<'_>, all: &Conditions<'_>) -> Option<(R, String)> {
     let (reason, next) = all.why(T::Stable)?;
     // Helm prints this message when it gives up, so it names the cause.
     let fault = all.why(T::Degraded).filter(|_| all.is_true(T::Degraded));
+    if is_deferred(facts) {
+        // A volume may need the deferred restart to grow.
+        let storage = all
+            .why(T::StorageReady)
+            .filter(|(why, _)| !matches!(why, R::AsRequested | R::ResizePending));
+        return fault.or(storage).map(|(_, message)| (reason, message));
+    }
     let lack = [T::StorageReady, T::ConfigApplied, T::RoutesConsistent]
         .into_iter()
         .find(|kind| reason == R::Unstable && !all.is_true(*kind));

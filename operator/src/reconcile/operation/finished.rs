@@ -5,6 +5,7 @@
 
 use super::{Standing, passed};
 use crate::build::Kind;
+use crate::reconcile::broker_object::with_stalled;
 use crate::runtime::context::{Context, ReconcileError};
 use crate::runtime::control::Again;
 use k8s_openapi::jiff::Timestamp;
@@ -33,6 +34,15 @@ pub(super) async fn keep_or_expire(
             .delete(&namespace, Kind::Operation, &name, &uid, policy)
             .await?;
         return Ok(context.succeeded(operation, None));
+    }
+    // An earlier release wrote only `Ready`, with which Flux and Argo CD would wait for ever.
+    if let Some(old) = &operation.status
+        && old.phase == Some(OperationPhase::Failed)
+        && let [ready] = old.conditions.as_slice()
+    {
+        let mut status = old.clone();
+        status.conditions = with_stalled(ready.clone(), Some(ConditionReason::Failing));
+        context.write_status(operation, Some(old), &status).await?;
     }
     // Backup tools restore annotations, and drop the status.
     if !operation.annotations().contains_key(ANNOTATION_OUTCOME) {

@@ -152,3 +152,15 @@ async fn a_stalled_user_does_not_count_as_ready() {
     let unready = crate::live::accounts::first_unready(handle);
     assert_eq!(unready.as_deref(), Some("User app"));
 }
+
+#[tokio::test]
+async fn an_operation_that_failed_under_an_earlier_release_is_stalled() {
+    let mut world = World::new();
+    let at = create(&mut world, &json!({}), json!({"group": 7}));
+    look_at_operation(&mut world, NAME).await;
+    let ready = world.objects[&at]["status"]["conditions"][0].clone();
+    world.put(&at, json!({"status": {"conditions": [ready]}}));
+    look_at_operation(&mut world, NAME).await;
+    assert_eq!(stalled(&world, &at), Some("Failing"));
+    assert_eq!(look_at_operation(&mut world, NAME).await, [""; 0]);
+}

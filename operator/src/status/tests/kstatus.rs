@@ -98,3 +98,22 @@ fn pausing_a_ready_cluster_ends_the_wait() {
     let status = run(&mut world, &desired, Some(status), 1);
     assert_eq!(verdict(&status), "Current");
 }
+
+#[test]
+fn a_deferred_rollout_hides_no_fault() {
+    let (world, desired, before) = running(SPEC);
+    let mut refused = world.clone();
+    refused.observed.upkeep.claim_settings.pending = Some("its driver refuses it".to_owned());
+    let mut undrained = world;
+    undrained
+        .observed
+        .cluster
+        .undrained_volumes
+        .extend([(1, "data".to_owned())]);
+    let plan = waiting(WaitKind::Approval);
+    for (world, cause) in [(refused, "refuses"), (undrained, "never drained")] {
+        let status = cluster(&facts(&world, &desired, &plan, Some(&before)), &[]);
+        assert_eq!(verdict(&status), "InProgress", "{cause}");
+        assert!(condition(&status, T::Reconciling).message.contains(cause));
+    }
+}

@@ -444,8 +444,10 @@ impl State {
             metadata["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
         }
         if kind == "services" && object["spec"]["clusterIP"].is_null() {
-            let (high, low) = (self.version / 250 % 250, self.version % 250 + 1);
-            object["spec"]["clusterIP"] = json!(format!("10.0.{high}.{low}"));
+            let high = self.version / 250 % 250;
+            let low = self.version % 250 + 1;
+            // On loopback, because the operator may connect to it.
+            object["spec"]["clusterIP"] = json!(format!("127.96.{high}.{low}"));
         }
         self.objects.insert(path.to_owned(), object.clone());
         self.changes

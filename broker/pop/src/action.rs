@@ -71,6 +71,8 @@ pub struct Redelivery {
     pub due_at: Timestamp,
     /// It was given back unseen: the copy keeps its count and is no dead letter.
     pub suspended: bool,
+    /// Its consumer never asked for another invisible time, as one does to decline a message.
+    pub timed_out: bool,
 }
 
 /// How a redelivery or a dead letter went.

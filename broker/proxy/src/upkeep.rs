@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures::stream::{StreamExt as _, iter};
 
-use crate::access::Caller;
 use crate::proto::v2::Code;
 use crate::rpc::{Proxy, Subscriber};
 use crate::rules::handle;
@@ -116,15 +115,7 @@ async fn renew(proxy: &Proxy, due: Due) {
             Err(_) => Duration::from_secs(1),
         },
     };
-    let outcome = proxy
-        .change(
-            &Caller::Unrestricted,
-            &due.owner.group,
-            &kept.topic,
-            &kept.handle,
-            time,
-        )
-        .await;
+    let outcome = proxy.renew(&due, time).await;
     let outcome = match outcome {
         Ok(renewed) => {
             proxy.metrics.renewed.fetch_add(1, Ordering::Relaxed);

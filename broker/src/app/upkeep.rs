@@ -1,5 +1,5 @@
 //! What happens by the clock: deadlines of waiting requests, expiry of clients and locks, writing
-//! of offsets and tables, samples of counters.
+//! of offsets and tables, samples of counters and of the groups' progress.
 
 use std::{
     sync::Arc,
@@ -9,6 +9,7 @@ use std::{
 use tokio::task::JoinHandle;
 
 use crate::{
+    admin::stuck::sample::Sampler,
     features::Features,
     metrics::SAMPLE_SECONDS,
     replication,
@@ -33,6 +34,7 @@ pub(crate) async fn run(features: Arc<Features>) {
     let mut written_at = Instant::now();
     // Beside the loop: a disk that hangs keeps nobody waiting, and is no reason to end the process.
     let mut writing: Option<JoinHandle<()>> = None;
+    let mut sampler = Sampler::default();
     loop {
         tempo.fade();
         let now = shared.steady();
@@ -68,6 +70,7 @@ pub(crate) async fn run(features: Arc<Features>) {
             slow_due = (slow_due + SLOW).max(Instant::now() + SLOW / 2);
             expire(&features.shared);
             features.shared.stats.sample(shared.now());
+            sampler.tick(&features).await;
         }
         if next_pull.is_some_and(|at| at <= now.plus_millis(REST.as_millis() as i64))
             || has_outdated_polls

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use rmq_config::NamespaceMode;
 use rmq_protocol::{
-    body::{CheckClientRequest, ConsumerData, ConsumerIdList, HeartbeatData, SubscriptionData},
+    body::{
+        CheckClientRequest, ConsumerData, ConsumerIdList, HeartbeatData, SetbackKind,
+        SubscriptionData,
+    },
     header::{ConsumerGroupHeader, UnregisterClient},
 };
 use rmq_types::{GroupName, Timestamp, system};
@@ -70,7 +73,8 @@ pub(crate) fn heartbeat(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     if !call.conn.is_open() {
         return Err(Failure::system("the connection is closed"));
     }
-    charge(shared, call, &data)?;
+    charge(shared, call, &data)
+        .inspect_err(|it| shared.note_refusal(call, SetbackKind::Memory, it))?;
     shared.access.note_client(call, &data.client_id);
     let (sessions, connection, now) = (&shared.sessions, call.conn.id().0, shared.now());
     // A member that forwards sends `ns` without `nsd`, because it has already resolved the names.

@@ -256,6 +256,7 @@ fn hold(lite: &Arc<Lite>, mut poll: Poll, wait: Wait) -> Result<(), Failure> {
             let max = poll.reading.shorten(poll.wanted.map_or(1, |it| it.max));
             (poll.was_held, poll.has_turn) = (true, true);
             let reading = poll.reading.clone();
+            reading.note_wait(&lite.shared.access, &poll.parent, &poll.group);
             reading.wait_for_turn(&lite.shared, (max as u64, left), move |turn| {
                 let patience = match turn {
                     Turn::Due => Ok(Patience::InMemory),

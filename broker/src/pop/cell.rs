@@ -4,6 +4,8 @@
 //! was deleted is marked and writes nothing any more. Cells are made by pops of topics and groups
 //! that exist, so their number is bounded by those. Those of light queues go when they are idle.
 
+mod signs;
+
 use std::{
     collections::BTreeMap,
     sync::{
@@ -25,6 +27,9 @@ use crate::{
     metrics::{Counter, Stat, Stats, reader_key},
     shared::ledger::{Account, Charge, Kept::InFlight},
 };
+use signs::Signs;
+
+pub(crate) use signs::PoppedQueue;
 
 /// The memory of an idle cell, with its names and its mark.
 pub(super) const CELL_BYTES: usize = 2048;
@@ -104,6 +109,7 @@ pub(super) struct State {
     pub(super) gone: bool,
     /// Whoever popped last pays for it.
     pub(super) charge: Option<Charge>,
+    pub(super) signs: Signs,
 }
 
 impl State {
@@ -153,6 +159,7 @@ impl Cell {
                 told_batch: None,
                 gone: false,
                 charge: None,
+                signs: Signs::default(),
             }),
             armed: AtomicU64::new(NEVER),
             missed: AtomicBool::new(false),

@@ -38,6 +38,7 @@ pub(super) fn delay(pulls: &Pulls, mut held: HeldPull) {
     let poll = is_poll.then(|| asked.saturating_sub(held.since.elapsed()));
     // It waits only once, and a second commit could take back a later one.
     header.sys_flag &= !(PULL_SUSPEND | PULL_COMMIT_OFFSET);
+    reading.note_wait(&pulls.shared.access, &header.topic, &header.consumer_group);
     reading.wait_for_turn(&pulls.shared, (messages, poll), move |turn| {
         // The client's next connection would pay for messages that nobody got.
         if held.conn.is_open() {

@@ -4,13 +4,20 @@ use std::{sync::Arc, time::Instant};
 
 use bytes::BytesMut;
 use rmq_net::{Connection, Outbox, Request};
+use rmq_protocol::remoting::Command;
 
 use crate::{
+    admin::stuck,
     features::Features,
     lite::{self, ack::is_lite},
-    pop,
-    shared::{Answer, Call},
+    pop, pull,
+    shared::{Answer, Call, Failure, Shared},
 };
+
+/// Code 15.
+pub(super) fn commit(shared: &Arc<Shared>, call: &Call<'_>) -> Result<Option<Command>, Failure> {
+    pull::offset::update(shared, call).inspect(|_| stuck::note_commit(shared, call))
+}
 
 /// Code 200051: acks that came together.
 pub(super) fn acks(

@@ -25,6 +25,7 @@ mod quotas;
 mod security;
 mod sql;
 mod stalls;
+mod stuck;
 mod swap;
 pub(crate) mod table;
 pub mod unnoticed;
@@ -124,6 +125,8 @@ pub enum Suite {
     LifecycleOthers,
     /// Official clients under every kind of quota, on every path.
     Quotas,
+    /// Each cause of a stuck consumer group, and healthy groups, with official clients.
+    Stuck,
     /// Lite topics through a kill, a switchover, a proxy restart, damage and quotas.
     Lite,
     /// The same through more faults, their expiry, a restore and an upgrade.
@@ -283,6 +286,7 @@ impl Suite {
             Self::Lifecycle => names(&lifecycle::usual()?),
             Self::LifecycleOthers => names(&lifecycle::others()?),
             Self::Quotas => quotas::tests(),
+            Self::Stuck => stuck::tests(),
             Self::Lite => lite::tests(),
             Self::Order => names(order::TESTS),
             Self::LiteOthers => names(lite::OTHERS),
@@ -433,6 +437,7 @@ impl Suite {
             Self::Retention => archive::run(retention::CORE, chosen),
             Self::RetentionOthers => archive::run(retention::OTHERS, chosen),
             Self::Quotas => quotas::run(chosen)?,
+            Self::Stuck => stuck::run(chosen)?,
             Self::Lite => lite::run(chosen),
             Self::Order => order::run(chosen),
             Self::LiteOthers => lite::run_others(chosen),

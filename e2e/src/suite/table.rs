@@ -70,6 +70,27 @@ impl Chosen {
         cases
     }
 
+    /// Runs the chosen tests all at once, for those that mostly wait. Each gets a number of its own.
+    pub(super) fn all_at_once<T: Named + Sync>(
+        &self,
+        tests: &[T],
+        play: impl Fn(usize, &T) -> anyhow::Result<String> + Sync,
+    ) -> Vec<Case> {
+        let play = &play;
+        std::thread::scope(|scope| {
+            let chosen = self.among(tests).into_iter().enumerate();
+            let threads: Vec<_> = chosen
+                .map(|(number, test)| {
+                    scope.spawn(move || report(Case::of(test.name(), play(number, test))))
+                })
+                .collect();
+            let ended = threads.into_iter().map(std::thread::ScopedJoinHandle::join);
+            ended
+                .map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+                .collect()
+        })
+    }
+
     /// Runs the chosen tests, several at a time.
     pub(super) fn side_by_side<T: Named + Sync>(
         &self,

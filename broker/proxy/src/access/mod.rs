@@ -5,6 +5,7 @@
 //! relayed, so that the broker checks it.
 
 mod caller;
+mod denials;
 mod mode;
 mod users;
 
@@ -20,6 +21,7 @@ use rmq_types::{Clock as _, SystemClock};
 use tonic::Request;
 
 pub(crate) use caller::{Caller, Claim};
+use denials::Unreported;
 use mode::{Level, Mode, Survey};
 use users::{Failure, Users};
 
@@ -41,6 +43,7 @@ pub(crate) struct Access {
     recheck: Duration,
     survey: Mutex<Option<Survey>>,
     users: Users,
+    unreported: Unreported,
     pub(crate) audit: AuditLog,
 }
 
@@ -54,6 +57,7 @@ impl Access {
             recheck: options.access.recheck,
             survey: Mutex::default(),
             users: Users::new(Arc::clone(cluster), options.access.recheck),
+            unreported: Unreported::default(),
             audit: AuditLog::default(),
         }
     }
@@ -117,11 +121,18 @@ impl Access {
         Ok(())
     }
 
-    /// Follows the masters' access settings until it is dropped.
+    /// Follows the masters' access settings, and reports denied consumers to them, until it is dropped.
     pub(crate) async fn follow_brokers(&self) {
-        if !self.is_peer {
-            return;
+        if self.is_peer {
+            futures::future::join(
+                self.follow_settings(),
+                self.unreported.report(&self.cluster),
+            )
+            .await;
         }
+    }
+
+    async fn follow_settings(&self) {
         loop {
             if let Err(refusal) = self.survey_now().await {
                 tracing::debug!(%refusal, "keeping the brokers' last known access settings");
@@ -169,7 +180,7 @@ impl Access {
             Err(Failure::Unavailable(refusal)) if enforced => return Err(refusal),
             Err(Failure::Unavailable(_)) => return Ok(Caller::Anonymous { source }),
             Err(Failure::Denied(denial)) => {
-                self.deny(claim, &denial, mode.authentication)?;
+                self.deny(claim, needed, &denial, mode.authentication)?;
                 return Ok(Caller::Anonymous { source });
             }
         };
@@ -177,7 +188,7 @@ impl Access {
             let mut policies = needed.iter().map(Permission::as_policy);
             policies
                 .try_for_each(|(resource, actions)| user.acl.check(resource, actions, source.ip()))
-                .or_else(|denial| self.deny(claim, &denial, mode.authorization))?;
+                .or_else(|denial| self.deny(claim, needed, &denial, mode.authorization))?;
         }
         Ok(if enforced {
             Caller::User { user, source }
@@ -187,7 +198,13 @@ impl Access {
     }
 
     /// Logs a denial, and returns it if it is enforced. Java has one code for both checks.
-    fn deny(&self, claim: &Claim, denial: &Denial, level: Level) -> Result<(), Refusal> {
+    fn deny(
+        &self,
+        claim: &Claim,
+        needed: &[Permission],
+        denial: &Denial,
+        level: Level,
+    ) -> Result<(), Refusal> {
         let event = AuditEvent {
             at: SystemClock.now(),
             user: claim.proof.signed().ok().map(|signed| signed.access_key()),
@@ -196,7 +213,10 @@ impl Access {
         };
         self.audit.denied(&event, denial, level == Level::Enforce);
         match level {
-            Level::Enforce => Err(Refusal::new(Code::Unauthorized, denial.to_string())),
+            Level::Enforce => {
+                self.unreported.note(needed, denial);
+                Err(Refusal::new(Code::Unauthorized, denial.to_string()))
+            }
             Level::Audit | Level::Off => Ok(()),
         }
     }

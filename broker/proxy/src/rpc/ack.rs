@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use rmq_protocol::header::{
-    AckMessage, ChangeInvisibleTime, ChangeInvisibleTimeResponse, NOW_FIELD, PollingInfo, SendBack,
+    AckMessage, ChangeInvisibleTime, ChangeInvisibleTimeResponse, HELD_BY, NOW_FIELD, PollingInfo,
+    SendBack,
 };
 use rmq_protocol::pop::ReceiptHandle;
 use rmq_protocol::remoting::request_code;
@@ -28,7 +29,7 @@ use crate::proto::v2::{
 use crate::rpc::{Context, Proxy};
 use crate::rules::handle;
 use crate::rules::refusal::{self, Refusal};
-use crate::rules::renewal::{Owner, Taken};
+use crate::rules::renewal::{Due, Owner, Step, Taken};
 use crate::rules::{polling, validate};
 
 /// Most entries of one request.
@@ -40,7 +41,9 @@ const GIVEN_BACK: Duration = Duration::from_secs(1);
 
 /// Whether a delivery counts towards those that a group allows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Attempt {
+enum Attempt<'a> {
+    /// The client with this ID still works on the message.
+    Ongoing(&'a str),
     /// A client had the message.
     Made,
     /// It never left the proxy, or its client has suspended it.
@@ -323,27 +326,36 @@ impl Proxy {
         self.cluster.ask_of(topic, &addr, cmd).await.map(drop)
     }
 
-    /// Changes the invisible time; the new handle, and when the message becomes visible at the earliest,
-    /// by this proxy's clock.
-    pub(crate) async fn change(
+    /// Changes the invisible time of a message that a push consumer has. Brokers learn which, in case it hangs.
+    pub(crate) async fn renew(
         &self,
-        caller: &Caller,
-        group: &str,
-        topic: &str,
-        text: &str,
+        due: &Due,
         invisible: Duration,
     ) -> Result<(String, Timestamp), Refusal> {
-        self.change_as(caller, (group, topic), text, invisible, Attempt::Made)
-            .await
+        let attempt = match due.step {
+            Step::Renew(_) => Attempt::Ongoing(&due.owner.client),
+            Step::GiveUp => Attempt::Made,
+        };
+        let names = (due.owner.group.as_str(), due.kept.topic.as_str());
+        self.change_as(
+            &Caller::Unrestricted,
+            names,
+            &due.kept.handle,
+            invisible,
+            attempt,
+        )
+        .await
     }
 
+    /// Changes the invisible time; the new handle, and when the message becomes visible at the earliest,
+    /// by this proxy's clock.
     async fn change_as(
         &self,
         caller: &Caller,
         (group, topic): (&str, &str),
         text: &str,
         invisible: Duration,
-        attempt: Attempt,
+        attempt: Attempt<'_>,
     ) -> Result<(String, Timestamp), Refusal> {
         let handle = self.in_time((group, topic), text).await?;
         let addr = self.cluster.master(topic, &handle.broker_name).await?;
@@ -358,8 +370,10 @@ impl Proxy {
         };
         let visible_at = self.now().plus_millis(header.invisible_time);
         let mut cmd = caller.restrict(request(request_code::CHANGE_MESSAGE_INVISIBLETIME, &header));
-        if attempt == Attempt::Unused {
-            cmd = cmd.with_ext("suspend", "true");
+        match attempt {
+            Attempt::Ongoing(client) => cmd = cmd.with_ext(HELD_BY, client),
+            Attempt::Unused => cmd = cmd.with_ext("suspend", "true"),
+            Attempt::Made => {}
         }
         let answer = self.cluster.ask_of(topic, &addr, cmd).await?;
         let answer: ChangeInvisibleTimeResponse = fields(&answer)?;
@@ -489,7 +503,7 @@ impl Proxy {
         });
     }
 
-    async fn make_visible(&self, owner: &Owner, topic: &str, first: &str, attempt: Attempt) {
+    async fn make_visible(&self, owner: &Owner, topic: &str, first: &str, attempt: Attempt<'_>) {
         let Ok(claim) = self.claim(owner, first).await else {
             return;
         };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rmq_pop::{Init, Invisible, polls::is_late};
 use rmq_protocol::{
-    body::{SubscriptionGroupConfig, TopicConfig},
+    body::{SetbackKind, SubscriptionGroupConfig, TopicConfig},
     header::{Notification, POP_INIT_MAX, PeekMessage, PopMessage},
     remoting::{request_code, response_code},
 };
@@ -176,7 +176,9 @@ fn charge(
     let new = pops
         .cell(name, &group.group_name, last)
         .map_or(queues, |_| 0);
-    (charge.payer).check(&settings, Kept::InFlight, (0, 1 + new * CELL_BYTES), 100)?;
+    (charge.payer)
+        .check(&settings, Kept::InFlight, (0, 1 + new * CELL_BYTES), 100)
+        .inspect_err(|it| pops.shared.note_refusal(call, SetbackKind::Memory, it))?;
     // Each light queue may come to need a retry topic, when no client is there to hear of a refusal.
     if light::is_light(name) && !pops.offsets().contains(name, &group.group_name, 0) {
         (charge.payer).check(&settings, Kept::Topic, (1, ledger::topic_bytes(topic)), 100)?;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use rmq_pop::{ChangeAsk, ChangeError, Changed, Invisible};
 use rmq_protocol::{
-    header::{ChangeInvisibleTime, ChangeInvisibleTimeResponse},
+    header::{ChangeInvisibleTime, ChangeInvisibleTimeResponse, HELD_BY},
     remoting::{Command, Serializer, response_code},
 };
 use rmq_types::CommitLogOffset;
@@ -97,9 +97,15 @@ fn change(pops: &Pops, call: &Call<'_>) -> Outcome {
         invisible,
         suspend: call.header.ext.get("suspend") == Some("true"),
     };
-    if named.receipt.is_order() {
-        return change_order(pops, cell, ask);
-    }
+    let outcome = if named.receipt.is_order() {
+        change_order(pops, cell, ask)
+    } else {
+        change_unordered(pops, cell, ask)
+    };
+    outcome.inspect(|_| cell.note_change(ask.handle.offset, call.header.ext.get(HELD_BY)))
+}
+
+fn change_unordered(pops: &Pops, cell: &Arc<Cell>, ask: ChangeAsk) -> Outcome {
     let (changed, carried) = step_on(pops, cell, |queue, now, out| {
         let leads = pops.shared.role.leads();
         leads.then(|| queue.change_invisible(now, ask, out))

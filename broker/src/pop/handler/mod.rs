@@ -31,6 +31,7 @@ use admit::{Admitted, admit, check_again};
 use change::change_invisible;
 use look::peek;
 
+pub(crate) use super::cell::PoppedQueue;
 pub(crate) use ack::{acks, batch_ack};
 pub(crate) use admit::check_readable;
 pub(crate) use answer::notification as write_notification;

@@ -38,6 +38,11 @@ pub(super) fn delays(pops: &Pops, asker: &Asker, wish: &Wish, until: Option<Mome
         ..asker.clone()
     };
     let reading = wish.reading.clone();
+    reading.note_wait(
+        &pops.shared.access,
+        &wish.topic.topic_name,
+        &wish.group.group_name,
+    );
     reading.wait_for_turn(&pops.shared, (messages, poll), move |turn| {
         let (shared, mut out) = (&owned.shared, BytesMut::new());
         match turn {

@@ -6,6 +6,7 @@
 use std::{cell::RefCell, sync::Arc};
 
 use rmq_auth::Denial;
+use rmq_protocol::body::SetbackKind;
 
 use super::{Access, Directory, Scope, Verdict, caller::Identity};
 use crate::shared::{Call, Failure, Shared};
@@ -51,6 +52,7 @@ impl<'a> Guard<'a> {
         let is_strict = is_reserved || matches!(rule, Rule::ManageUsers);
         self.judge(call, rule)
             .or_else(|denial| access.deny(call, &denial, is_strict))
+            .inspect_err(|it| self.shared.note_refusal(call, SetbackKind::Denied, it))
     }
 
     fn judge(&mut self, call: &Call<'_>, rule: Rule) -> Verdict {

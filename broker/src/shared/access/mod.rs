@@ -8,6 +8,7 @@ mod directory;
 mod guard;
 mod logins;
 mod scope;
+mod setbacks;
 
 use std::{path::Path, sync::Arc, time::Instant};
 
@@ -25,6 +26,7 @@ use crate::{
 use caller::Caller;
 use clients::ClientIds;
 use logins::Logins;
+use setbacks::Setbacks;
 
 pub(crate) use clients::HOLD_MILLIS;
 pub(crate) use directory::Directory;
@@ -49,6 +51,7 @@ pub(crate) struct Access {
     rebuilding: Mutex<()>,
     logins: Logins,
     client_ids: ClientIds,
+    setbacks: Setbacks,
     pub(crate) audit: AuditLog,
     pub(crate) limits: Limits,
     pub(crate) ledger: Ledger,
@@ -80,6 +83,7 @@ impl Access {
             rebuilding: Mutex::default(),
             logins: Logins::default(),
             client_ids: ClientIds::default(),
+            setbacks: Setbacks::default(),
             audit: AuditLog::default(),
             limits: Limits::open(folder)?,
             ledger: Ledger::default(),

@@ -8,10 +8,13 @@
 mod account;
 mod book;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 
 use parking_lot::{Mutex, RwLock};
-use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+use rmq_protocol::body::{SetbackKind, SubscriptionGroupConfig, TopicConfig};
 
 use super::{Call, Failure, Shared, access::Access};
 use crate::metrics::{Stat, Stats, reader_key};
@@ -75,6 +78,14 @@ impl Ledger {
 }
 
 impl Access {
+    /// What counts against `storedStateBytesMax`, for all users together.
+    pub(crate) fn stored_bytes(&self) -> i64 {
+        let users = self.ledger.users.read();
+        let accounts = users.values().chain([&self.ledger.common]);
+        let stored = accounts.flat_map(|it| &it.usage[..Kept::Client as usize]);
+        stored.map(|it| it.bytes.load(Relaxed)).sum()
+    }
+
     /// The account that pays for what an admitted request leaves of a kind.
     pub(crate) fn payer(&self, call: &Call<'_>, kind: Kept) -> Arc<Account> {
         let code = call.header.code;
@@ -134,7 +145,9 @@ impl Shared {
 
     /// The same for a read with so many bytes of filter, which grows when it is compiled.
     pub(crate) fn hold_read(&self, call: &Call<'_>, text: usize) -> Result<Arc<Charge>, Failure> {
-        self.hold(call, Kept::Read, read_bytes(text)).map(Arc::new)
+        self.hold(call, Kept::Read, read_bytes(text))
+            .map(Arc::new)
+            .inspect_err(|it| self.note_refusal(call, SetbackKind::Memory, it))
     }
 
     /// Charges the sender for all these keys with their bytes, or for none.
@@ -205,7 +218,12 @@ impl Shared {
         } else {
             (Kept::Offset, offset_bytes(queue_count(topic)))
         };
-        self.charge(call, kind, [(key(&names), bytes)])?;
+        self.charge(call, kind, [(key(&names), bytes)])
+            .inspect_err(|failure| {
+                if self.is_reader(names[0], group) {
+                    self.note_refusal(call, SetbackKind::Memory, failure);
+                }
+            })?;
         // A long poll may note its progress only minutes later, when a census would have credited it.
         self.tables.offsets().reserve(names[0], group, queue.max(0));
         Ok(())

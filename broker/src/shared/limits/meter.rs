@@ -76,16 +76,18 @@ impl Meter {
     /// Counts a refusal, and names the quota in it.
     pub(super) fn refuse(&self, limit: QuotaLimit, remedy: &str) -> Failure {
         self.account.lock().note_refusals(limit, 1, Instant::now());
-        let (kind, name) = (self.kind, &self.name);
+        let remark = format!("{}; {remedy}", self.reached(limit));
+        Failure::new(response_code::FLOW_CONTROL, remark)
+    }
+
+    pub(super) fn reached(&self, limit: QuotaLimit) -> String {
+        let Self { kind, name, .. } = self;
         let value = self.allowed(limit).unwrap_or_default();
         let scope = match limit {
             QuotaLimit::Connections => "broker",
             _ => "broker group",
         };
-        let remark = format!(
-            "the {kind} {name} has reached its quota {limit}={value} on this {scope}; {remedy}"
-        );
-        Failure::new(response_code::FLOW_CONTROL, remark)
+        format!("the {kind} {name} has reached its quota {limit}={value} on this {scope}")
     }
 
     fn admit_connection(&self, call: &Call<'_>) -> Result<(), Failure> {

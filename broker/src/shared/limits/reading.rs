@@ -8,6 +8,7 @@ use std::{
 };
 
 use rmq_auth::{Actions, Resource};
+use rmq_protocol::body::SetbackKind;
 use rmq_types::system::TOOLS_GROUP;
 
 use super::{Amount, Limits, Meters};
@@ -47,7 +48,14 @@ impl Access {
         let topic = light::owner(topic);
         let mut meters = self.meters(self.limited_user(call), topic, Some(group));
         if group != TOOLS_GROUP {
-            meters.admit_connection(call)?;
+            meters.admit_connection(call).inspect_err(|failure| {
+                self.note_setback(
+                    group,
+                    Some(topic),
+                    SetbackKind::Connections,
+                    &failure.remark,
+                );
+            })?;
         } else if self.caller(call).may(Resource::topic(topic), Actions::GET) {
             // A search must not slow the topic's consumers.
             meters.0[1] = None;
@@ -75,6 +83,18 @@ impl Reading {
             let (messages, bytes) = (messages as u64, bytes as u64);
             let amount = Amount { messages, bytes };
             self.0.charge(None, amount, Instant::now());
+        }
+    }
+
+    /// Notes which quota a group's read is about to wait for.
+    pub(crate) fn note_wait(&self, access: &Access, topic: &str, group: &str) {
+        if let Err((_, cause)) = self.0.room(None, Instant::now()) {
+            access.note_setback(
+                group,
+                Some(topic),
+                SetbackKind::Rate,
+                &cause.meter.reached(cause.limit),
+            );
         }
     }
 

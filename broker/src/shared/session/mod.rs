@@ -1,11 +1,13 @@
-//! Who is connected: producers and consumers by group, and the queue locks of ordered consumers.
+//! Who is connected: producers and consumers by group, the queue locks of ordered consumers, and who moves in which queue.
 //!
 //! The tables are pure: the connection is an opaque handle, time is an argument. **Invariant:** every entry
 //! has a last sign of life and goes when it is too old, whatever else its client still does.
 
 mod consumers;
+mod episode;
 mod locks;
 mod producers;
+mod watch;
 
 use std::sync::Arc;
 
@@ -20,8 +22,12 @@ use super::{
 };
 
 pub(crate) use consumers::{Consumers, Found, Heartbeat, Member, Subscribed};
+pub(crate) use episode::{Episode, PAUSE_MILLIS_MAX};
 pub(crate) use locks::{LOCK_MILLIS, LOCKS_MAX, LockChange, QueueKey, QueueLocks};
 pub(crate) use producers::{GROUPS_OF_A_CONNECTION_MAX, Producers};
+pub(crate) use watch::{
+    Backlog, Committer, GroupWatch, QueueSample, TopicSample, TopicWatch, Watch,
+};
 
 /// The clients of this broker. Each table has its own lock.
 #[derive(Default)]
@@ -29,6 +35,7 @@ pub(crate) struct Sessions {
     consumers: Mutex<Consumers<Channel>>,
     producers: Mutex<Producers<Channel>>,
     locks: Mutex<QueueLocks>,
+    watch: Mutex<Watch>,
     namespaces: Namespaces,
 }
 
@@ -43,6 +50,10 @@ impl Sessions {
 
     pub(crate) fn locks(&self) -> MutexGuard<'_, QueueLocks> {
         self.locks.lock()
+    }
+
+    pub(crate) fn watch(&self) -> MutexGuard<'_, Watch> {
+        self.watch.lock()
     }
 
     /// The namespaces of clients and topics.

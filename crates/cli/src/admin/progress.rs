@@ -1,7 +1,7 @@
-//! `admin group progress`: how far a group is.
+//! `admin group progress`: how far a group is, and why it is stuck.
 
 use anyhow::bail;
-use rmq_admin::{AdminClient, Answers, GroupProgress, Scope};
+use rmq_admin::{AdminClient, Answers, Diagnosis, GroupProgress, Scope};
 use rmq_protocol::body::{GroupHistory, MessageModel};
 use rmq_types::{GroupName, TopicName, system::LMQ_PREFIX};
 use serde::Serialize;
@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{
     advice::advise,
     outcome::require_all,
-    output::{Output, Table, cell, table},
+    output::{Output, Table, cell},
     scope::ScopeArgs,
     time,
 };
@@ -40,6 +40,9 @@ struct ProgressView {
     /// The different ways in which the members subscribe, if they disagree.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     conflicts: Vec<ConflictView>,
+    /// Of the whole group, whichever topic is shown.
+    #[serde(flatten)]
+    diagnosis: Diagnosis,
     /// Messages consumed a second.
     tps: f64,
     members: Vec<MemberView>,
@@ -91,6 +94,7 @@ pub(super) async fn run(
     let masters = admin.has_group(group, &scope).await.map_err(advise)?;
     let view = ProgressView {
         lite_parent: admin.lite_parent_among(group, &masters).await,
+        diagnosis: admin.diagnose(group, &progress.brokers).await,
         ..view(group, &progress, history)
     };
     // A group that was never used shows zeros; one that no broker has is an error.
@@ -161,6 +165,7 @@ fn view(group: &GroupName, progress: &GroupProgress, history: GroupHistory) -> P
         broadcasting,
         lite_parent: None,
         conflicts: conflicts.collect(),
+        diagnosis: Diagnosis::default(),
         tps: progress.tps(),
         members: members.collect(),
         queues: queues.collect(),
@@ -187,6 +192,19 @@ fn queues_text(view: &ProgressView) -> String {
         .render()
 }
 
+fn warnings(diagnosis: &Diagnosis) -> impl Iterator<Item = String> {
+    let findings = diagnosis.findings.iter().map(|it| {
+        format!(
+            "warning ({}): {}.\n  {}",
+            it.reason.name(),
+            it.message,
+            it.reason.remedy()
+        )
+    });
+    let unchecked = diagnosis.unchecked.iter();
+    findings.chain(unchecked.map(|it| format!("not checked for a stuck group: {it}")))
+}
+
 fn text(view: &ProgressView) -> String {
     let mut text = queues_text(view);
     if !view.members.is_empty() {
@@ -198,16 +216,8 @@ fn text(view: &ProgressView) -> String {
             .render();
         text = format!("{text}\n\n{members}");
     }
-    if !view.conflicts.is_empty() {
-        let row = |one: &ConflictView| [one.clients.join(", "), one.subscriptions.clone()];
-        text.push_str(
-            "\n\nwarning: the members subscribe differently, so the group may miss messages; give \
-             them the same subscriptions, or use one group for each\n",
-        );
-        text.push_str(&table(
-            ["MEMBERS", "SUBSCRIPTIONS"],
-            view.conflicts.iter().map(row),
-        ));
+    for warning in warnings(&view.diagnosis) {
+        text = format!("{text}\n\n{warning}");
     }
     let lag = view.lag.map_or_else(
         || "unknown (broadcasting members keep their own offsets)".to_owned(),
@@ -223,6 +233,9 @@ fn text(view: &ProgressView) -> String {
 
 #[cfg(test)]
 mod tests {
+    use rmq_admin::{NotChecked, Reason};
+    use rmq_protocol::body::{GroupFacts, QueueFacts};
+
     use super::*;
     use crate::admin::output::json_line;
 
@@ -234,6 +247,7 @@ mod tests {
             broadcasting: false,
             lite_parent: None,
             conflicts: Vec::new(),
+            diagnosis: Diagnosis::default(),
             tps: 1.5,
             members: vec![MemberView {
                 client_id: "10.0.0.1@7".into(),
@@ -262,6 +276,39 @@ mod tests {
     }
 
     #[test]
+    fn a_finding_is_shown_with_its_remedy_and_an_unchecked_broker_is_named() {
+        let facts = GroupFacts {
+            queues: vec![QueueFacts {
+                topic: "orders".into(),
+                still_millis: 60_000,
+                ..QueueFacts::default()
+            }],
+            ..GroupFacts::default()
+        };
+        let brokers = [
+            ("broker-0".into(), Ok(facts)),
+            ("broker-1".into(), Err(NotChecked::Unreachable)),
+        ];
+        let diagnosis = Diagnosis::of(&brokers.into());
+        let message = "No member is online, and these topics have unread messages: orders";
+        let remedy = Reason::NoMembers.remedy();
+        assert_eq!(
+            warnings(&diagnosis).collect::<Vec<_>>(),
+            [
+                &format!("warning (NoMembers): {message}.\n  {remedy}"),
+                "not checked for a stuck group: broker-1 did not respond"
+            ]
+        );
+        assert_eq!(
+            serde_json::to_value(diagnosis).unwrap(),
+            serde_json::json!({
+                "findings": [{"reason": "NoMembers", "message": message, "remedy": remedy, "clients": []}],
+                "unchecked": [{"broker": "broker-1", "why": "Unreachable"}],
+            })
+        );
+    }
+
+    #[test]
     fn the_row_of_a_lite_group_shows_its_lag_and_no_offsets() {
         let view = ProgressView {
             group: "agents".into(),
@@ -269,6 +316,7 @@ mod tests {
             broadcasting: false,
             lite_parent: Some("sessions".into()),
             conflicts: Vec::new(),
+            diagnosis: Diagnosis::default(),
             tps: 0.0,
             members: Vec::new(),
             queues: vec![QueueView {
@@ -299,6 +347,7 @@ mod tests {
             broadcasting: false,
             lite_parent: None,
             conflicts: Vec::new(),
+            diagnosis: Diagnosis::default(),
             tps: 0.0,
             members: Vec::new(),
             queues: Vec::new(),

@@ -10,6 +10,12 @@ pub const GET_DELIVERY: i32 = 10_962;
 pub const GET_GROUP_HISTORY: i32 = 10_963;
 /// Administrator to master: a dead letter was resent.
 pub const MARK_RESENT: i32 = 10_964;
+/// Administrator to master, with a `ConsumerGroupHeader`; the response's body is `GroupFacts`.
+pub const GET_GROUP_FACTS: i32 = 10_965;
+/// Proxy to master, with the body `Denials`.
+pub const REPORT_DENIALS: i32 = 10_966;
+/// In a proxy's change of an invisible time: the ID of the client that still works on the message.
+pub const HELD_BY: &str = "heldBy";
 
 headers! {
     /// [`MARK_RESENT`]: a place in the group's dead-letter topic.

@@ -147,6 +147,7 @@ const QUOTAS: Step = Step::suite("clients under quotas", "quotas").in_turn(Turn:
 const LITE: Step = Step::suite("lite topics through faults", "lite").in_turn(Turn::Alone);
 const LITE_OTHERS: Step =
     Step::suite("lite topics, other faults", "lite-others").in_turn(Turn::Alone);
+const STUCK: Step = Step::suite("stuck consumer groups", "stuck").in_turn(Turn::Alone);
 const ORDER: Step = Step::suite("order through scaling", "order").in_turn(Turn::Alone);
 const LITE_LIMITS: Step = Step::suite("lite topics, expiry and limits", "lite-limits");
 const MIGRATE: Step = Step::suite("migration from Java 4.9", "migrate").in_turn(Turn::Alone);
@@ -221,6 +222,7 @@ const REST: &[Step] = &[
     LIFECYCLE_OTHERS,
     LITE_OTHERS,
     ORDER,
+    STUCK,
     MIGRATE_OTHERS,
     CONSOLE,
     KILL,
@@ -304,6 +306,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "retention" => &[PROGRAMS, RETENTION, RETENTION_OTHERS],
         "lifecycle" => &[PROGRAMS, LIFECYCLE, LIFECYCLE_OTHERS],
         "quotas" => &[PROGRAMS, QUOTAS],
+        "stuck" => &[PROGRAMS, STUCK],
         "order" => &[PROGRAMS, ORDER],
         "lite" => &[PROGRAMS, LITE, LITE_OTHERS, LITE_LIMITS, SWAP_LIGHT],
         "migrate" => &[PROGRAMS, MIGRATE, MIGRATE_OTHERS],
@@ -317,7 +320,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, stalls, large, upgrade, archive, retention, \
-             lifecycle, quotas, order, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, release, charts, kubernetes, kubernetes-soak, ci, rest and all"
+             lifecycle, quotas, stuck, order, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, release, charts, kubernetes, kubernetes-soak, ci, rest and all"
         ),
     };
     Ok(steps.to_vec())

@@ -1,6 +1,7 @@
 package rmq.e2e.grpc;
 
 import java.io.IOException;
+import java.time.Duration;
 import java.util.Map;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientConfigurationBuilder;
@@ -37,6 +38,8 @@ public final class GrpcJobs {
                 send(job, builder.build());
             } else if (job.kind().equals("lite")) {
                 consumeLite(job, builder.build());
+            } else if (job.kind().equals("simple")) {
+                joinWithoutReceiving(job, builder.build());
             } else {
                 consume(job, builder.build());
             }
@@ -51,6 +54,14 @@ public final class GrpcJobs {
             job.more().stream().skip(2).forEach(message::setLiteTopic);
             producer.send(message.build());
         });
+    }
+
+    private static void joinWithoutReceiving(Job job, ClientConfiguration configuration) throws Exception {
+        GrpcLoad.retry(PROVIDER.newSimpleConsumerBuilder()
+            .setClientConfiguration(configuration)
+            .setConsumerGroup(job.name())
+            .setAwaitDuration(Duration.ofSeconds(10))
+            .setSubscriptionExpressions(Map.of(job.topic(), FilterExpression.SUB_ALL))::build);
     }
 
     /** Subscribes to each lite topic once, and never again. */
@@ -74,7 +85,7 @@ public final class GrpcJobs {
         PushConsumerBuilder consumer = PROVIDER.newPushConsumerBuilder()
             .setClientConfiguration(configuration)
             .setConsumerGroup(job.name())
-            .setSubscriptionExpressions(Map.of(job.topic(), FilterExpression.SUB_ALL))
+            .setSubscriptionExpressions(Map.of(job.topic(), new FilterExpression(job.option("tags").orElse("*"))))
             .setMessageListener(message -> {
                 byte[] body = new byte[message.getBody().remaining()];
                 message.getBody().duplicate().get(body);

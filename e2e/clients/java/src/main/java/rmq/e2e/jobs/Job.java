@@ -8,6 +8,7 @@ import java.io.PrintStream;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
 
@@ -80,10 +81,20 @@ public record Job(String kind, String name, String address, String topic, String
         }
     }
 
+    /** The value of a consumer's option {@code KEY=VALUE}. */
+    public Optional<String> option(String key) {
+        return more.stream().filter(word -> word.startsWith(key + "=")).map(word -> word.substring(key.length() + 1)).findFirst();
+    }
+
     /** Handles one delivery, and returns whether it succeeds. */
     public boolean consume(byte[] body, boolean isFirstAttempt) {
         String label = new String(body, 0, Math.min(body.length, 32)).split("\\.")[0];
-        if (kind.equals("reject") || kind.startsWith("retry") && isFirstAttempt) {
+        while (option("blocks").filter(label::startsWith).isPresent()) {
+            LockSupport.park();
+        }
+        option("seconds").ifPresent(seconds -> LockSupport.parkNanos(Duration.ofSeconds(Long.parseLong(seconds)).toNanos()));
+        boolean fails = option("fails").filter(label::startsWith).isPresent();
+        if (fails || kind.equals("reject") || kind.startsWith("retry") && isFirstAttempt) {
             write("declined", label);
             return false;
         }

@@ -19,6 +19,7 @@ import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.remoting.RPCHook;
+import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 import org.apache.rocketmq.tools.command.MQAdminStartup;
 
 /**
@@ -71,13 +72,17 @@ public final class RemotingJobs {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(signer(job));
         consumer.setConsumerGroup(job.name());
         consumer.setNamesrvAddr(job.address());
-        consumer.subscribe(job.topic(), "*");
+        consumer.subscribe(job.topic(), job.option("tags").orElse("*"));
+        job.option("instance").ifPresent(consumer::setInstanceName);
+        if (job.kind().equals("broadcast")) {
+            consumer.setMessageModel(MessageModel.BROADCASTING);
+        }
         consumer.setClientRebalance(!job.kind().endsWith("pop"));
         // By default a listener gets one message at a time.
         if (job.kind().equals("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
-                job.consume(messages.get(0).getBody(), true);
-                return ConsumeOrderlyStatus.SUCCESS;
+                boolean succeeds = job.consume(messages.get(0).getBody(), true);
+                return succeeds ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT;
             });
         } else {
             consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {

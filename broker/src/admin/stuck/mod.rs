@@ -1,0 +1,118 @@
+//! The facts from which `rmq-admin` works out why a consumer group is stuck.
+//!
+//! | fact | comes from |
+//! |---|---|
+//! | since when a queue has stood still | `sample`, which feeds `shared/session/watch.rs` |
+//! | who pulls a queue | its commits, which reach the master even if the client reads from a replica or has stopped pulling |
+//! | who sits on a popped message; timeouts | `pop/cell/signs.rs` |
+//! | refusals and waits | `shared/access/setbacks.rs` |
+//! | the message at which a queue stands | `queues`, when a tool asks |
+//!
+//! **Invariant:** the broker draws no conclusion, and a pull or pop that succeeds takes no lock for any of this.
+
+mod members;
+mod queues;
+pub(crate) mod sample;
+
+use std::sync::Arc;
+
+use rmq_auth::Resource;
+use rmq_protocol::{
+    body::{Denials, GroupFacts, SetbackKind, TopicFacts},
+    header::ConsumerGroupHeader,
+};
+use rmq_types::system::RETRY_PREFIX;
+
+use crate::{
+    features::Features,
+    lite,
+    shared::{Answer, Call, Shared, access::READ, namespace, success},
+};
+use members::Members;
+use queues::Subscription;
+
+pub(crate) use members::note_commit;
+
+/// The most entries of a list in the response.
+const LISTED_MAX: usize = 256;
+
+/// `GET_GROUP_FACTS`.
+pub(crate) fn facts(features: &Arc<Features>, call: &Call<'_>) -> Answer {
+    let shared = &features.shared;
+    let mut header: ConsumerGroupHeader<'_> = call.decode()?;
+    namespace::group(shared, call, &mut header.consumer_group);
+    let mut facts = facts_of(features, &header.consumer_group);
+    let caller = shared.access.caller(call);
+    for queue in &mut facts.queues {
+        if !caller.may(Resource::topic(&queue.topic), READ) {
+            queue.unique_id = None;
+        }
+    }
+    Ok(success().with_body(facts.to_json()))
+}
+
+/// `REPORT_DENIALS`.
+pub(crate) fn note_denials(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
+    for (group, why) in Denials::from_json(call.body_of("groups")?)?.groups {
+        if shared.tables.groups().contains(&group) {
+            shared
+                .access
+                .note_setback(&group, None, SetbackKind::Denied, &why);
+        }
+    }
+    Ok(success())
+}
+
+fn light_waited_millis(features: &Features, group: &str) -> i64 {
+    let tables = &features.shared.tables;
+    let Some(config) = tables.groups().get(group) else {
+        return 0;
+    };
+    let lags = lite::sums(tables, &config).filter_map(|topic| features.lite.lag(topic, group));
+    lags.map(|lag| lag.millis).max().unwrap_or(0)
+}
+
+fn facts_of(features: &Features, group: &str) -> GroupFacts {
+    let shared = &features.shared;
+    let watched_millis = sample::resume(shared);
+    let samples = sample::of_group(features, group);
+    let topics: Vec<_> = samples.iter().map(|(topic, _)| topic.clone()).collect();
+    let now = shared.steady();
+    shared.sessions.watch().advance(now, group, samples);
+    let mut watch = shared.sessions.watch().of_group(group);
+    let members = Members::of(shared, group, &watch);
+    let mut facts = GroupFacts {
+        watched_millis,
+        light_waited_millis: light_waited_millis(features, group).min(watched_millis),
+        members: members.count(),
+        silent: members.silent(),
+        shared_ids: members.shared_ids(&watch),
+        conflicts: shared.tables.history().conflicts(&shared.sessions, group),
+        setbacks: shared.access.setbacks_of(group),
+        ..GroupFacts::default()
+    };
+    for topic in topics {
+        let watch = watch.remove(&topic).unwrap_or_default();
+        Subscription::new(features, (&topic, group), &watch, &members).add_to(&mut facts);
+        let how = TopicFacts {
+            mode: watch.mode,
+            other_mode_millis: watch.other_mode.millis(now).unwrap_or(0),
+            unordered_millis: watch.unordered.millis(now).unwrap_or(0),
+            pullers: members.pullers(&watch),
+            pops_time_out: !topic.starts_with(RETRY_PREFIX)
+                && features.pops.time_out_repeatedly(&topic, group),
+            topic,
+        };
+        if how.pops_time_out || how.other_mode_millis + how.unordered_millis > 0 {
+            facts.topics.push(how);
+        }
+    }
+    facts
+        .queues
+        .sort_by_key(|it| it.still_millis < GroupFacts::NOTABLE_MILLIS);
+    facts.queues.truncate(LISTED_MAX);
+    facts.topics.truncate(LISTED_MAX);
+    facts.catching_up.sort();
+    facts.catching_up.dedup();
+    facts
+}

@@ -1,0 +1,152 @@
+//! What the pops of a queue reveal about their consumers: who sits on a message, and whether messages time out.
+//!
+//! **Invariant:** nothing here decides what a consumer receives. A pop only sets two flags, under a lock that it
+//! takes anyway.
+
+use std::collections::BTreeMap;
+
+use rmq_pop::{MessageState, Queue, Redelivery};
+use rmq_types::{QueueOffset, Timestamp, pop::PopTopic};
+
+use crate::pop::{Cell, Pops, copies, stored_topic};
+
+/// As long as the ID in a heartbeat may be.
+const CLIENT_ID_BYTES_MAX: usize = 1024;
+/// How long a message that timed out may wait for its next pop, without the timeouts counting as over.
+const NEXT_POP_MILLIS_MAX: i64 = 60_000;
+
+/// Pops that were neither acknowledged nor given another time, without a long pause between them.
+#[derive(Clone, Copy, Debug)]
+struct Timeouts {
+    first_due: Timestamp,
+    last_popped: Timestamp,
+    over_at: Timestamp,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::pop) struct Signs {
+    was_popped: bool,
+    was_popped_unordered: bool,
+    /// The oldest message that a proxy keeps invisible, and for which client.
+    held: Option<(QueueOffset, Box<str>)>,
+    timeouts: Option<Timeouts>,
+}
+
+impl Signs {
+    pub(in crate::pop) fn note_pop(&mut self, is_ordered: bool) {
+        self.was_popped = true;
+        self.was_popped_unordered |= !is_ordered;
+    }
+
+    fn forget_finished(&mut self, queue: &Queue) {
+        self.held.take_if(|(offset, _)| {
+            !matches!(queue.state_of(*offset), MessageState::InFlight { .. })
+        });
+    }
+
+    fn note_timeout(&mut self, message: &Redelivery) {
+        let ongoing = self.timeouts.filter(|it| message.due_at <= it.over_at);
+        let invisible = message.due_at.since(message.pop_time);
+        self.timeouts = Some(Timeouts {
+            first_due: ongoing.map_or(message.due_at, |it| it.first_due),
+            last_popped: message.pop_time,
+            over_at: message.due_at.plus_millis(invisible + NEXT_POP_MILLIS_MAX),
+        });
+    }
+}
+
+impl Cell {
+    /// A message has got another invisible time: from a proxy for its `holder`, or from the consumer itself.
+    pub(in crate::pop) fn note_change(&self, offset: QueueOffset, holder: Option<&str>) {
+        let state = &mut *self.lock();
+        state.signs.forget_finished(&state.queue);
+        let held = &mut state.signs.held;
+        held.take_if(|(known, _)| *known == offset);
+        if let Some(client) = holder.filter(|it| it.len() <= CLIENT_ID_BYTES_MAX)
+            && held.as_ref().is_none_or(|(known, _)| offset < *known)
+        {
+            *held = Some((offset, client.into()));
+        }
+    }
+
+    pub(in crate::pop) fn note_copies(&self, copies: &[copies::Copy]) {
+        let mut state = self.lock();
+        for copy in copies {
+            if let copies::Copy::Again(message) = copy
+                && message.timed_out
+            {
+                state.signs.note_timeout(message);
+            }
+        }
+    }
+}
+
+/// A queue that a group has popped.
+#[derive(Clone, Debug)]
+pub(crate) struct PoppedQueue {
+    /// The first unfinished offset.
+    pub(crate) oldest: i64,
+    /// The first offset that was not delivered.
+    pub(crate) next: i64,
+    /// The message that blocks the order or that a client sits on, and else `next`.
+    pub(crate) head: i64,
+    pub(crate) is_ordered: bool,
+    pub(crate) holder: Option<Box<str>>,
+}
+
+impl Pops {
+    pub(crate) fn popped_queues(&self, stored: &str, group: &str) -> BTreeMap<u32, PoppedQueue> {
+        let cells = self.cells.of_group(stored, group);
+        let popped = cells.iter().filter_map(|cell| {
+            let state = &mut *cell.lock();
+            state.queue.committed()?;
+            state.signs.forget_finished(&state.queue);
+            let (held, holder) = state.signs.held.clone().unzip();
+            let blocking = state.queue.unacked_in_order().next().map(|it| it.offset);
+            let next = state.queue.next();
+            let queue = PoppedQueue {
+                oldest: state.queue.oldest_unfinished().get() as i64,
+                next: next.get() as i64,
+                head: blocking.or(held).unwrap_or(next).get() as i64,
+                is_ordered: blocking.is_some(),
+                holder,
+            };
+            Some((cell.place.queue, queue))
+        });
+        popped.collect()
+    }
+
+    /// Whether a group has popped a topic since the last call, and whether without order.
+    pub(crate) fn take_pop_signs(&self, stored: &str, group: &str) -> (bool, bool) {
+        let mut was_popped = false;
+        let mut was_unordered = false;
+        for cell in self.cells.of_group(stored, group) {
+            let signs = &mut cell.lock().signs;
+            was_popped |= std::mem::take(&mut signs.was_popped);
+            was_unordered |= std::mem::take(&mut signs.was_popped_unordered);
+        }
+        (was_popped, was_unordered)
+    }
+
+    /// Whether a retry that was popped after a timeout has timed out too. A consumer that restarts causes only the
+    /// first of these.
+    pub(crate) fn time_out_repeatedly(&self, topic: &str, group: &str) -> bool {
+        let now = self.shared.now();
+        let of_kind = |kind| {
+            let cells = self
+                .cells
+                .of_group(&stored_topic(kind, topic, group), group);
+            let timeouts = cells
+                .into_iter()
+                .filter_map(|cell| cell.lock().signs.timeouts);
+            timeouts.filter(move |it| now <= it.over_at)
+        };
+        let retries = || of_kind(PopTopic::RetryV1).chain(of_kind(PopTopic::RetryV2));
+        let first = of_kind(PopTopic::Normal)
+            .chain(retries())
+            .map(|it| it.first_due)
+            .min();
+        // Timers follow the steady clock and stamps the wall clock, each rounded to a millisecond.
+        first.is_some_and(|first| retries().any(|it| it.last_popped.plus_millis(2) >= first))
+    }
+}

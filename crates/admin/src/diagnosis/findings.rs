@@ -1,0 +1,122 @@
+//! Gathers what the rules find on all brokers into one short text for each reason.
+//!
+//! **Invariant:** the text does not depend on the order of the facts, and whatever clients wrote is escaped and bounded.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use itertools::Itertools as _;
+
+use super::{Finding, Reason};
+use crate::text::reorders;
+
+/// How many queues, topics or limits a message names.
+const NAMED_MAX: usize = 3;
+const CLIENTS_MAX: usize = 10;
+const NAME_BYTES_MAX: usize = 128;
+const ITEM_BYTES_MAX: usize = 300;
+
+/// What has been found so far.
+#[derive(Default)]
+pub(super) struct Findings(BTreeMap<Reason, Evidence>);
+
+#[derive(Default)]
+struct Evidence {
+    /// By the client that they are about, if any.
+    items: BTreeMap<Option<String>, BTreeSet<String>>,
+    clients: BTreeSet<String>,
+}
+
+impl Findings {
+    pub(super) fn add(&mut self, reason: Reason, item: &str, clients: &[String]) {
+        let evidence = self.0.entry(reason).or_default();
+        let items = evidence
+            .items
+            .entry(clients.iter().min().cloned())
+            .or_default();
+        items.insert(escaped(item, ITEM_BYTES_MAX));
+        evidence
+            .clients
+            .extend(clients.iter().map(|it| printable(it)));
+    }
+
+    pub(super) fn has(&self, reason: Reason) -> bool {
+        self.0.contains_key(&reason)
+    }
+
+    pub(super) fn finish(self) -> Vec<Finding> {
+        let findings = self.0.into_iter().map(|(reason, evidence)| {
+            // Each client gets a turn before any gets a second one.
+            let ranked = evidence
+                .items
+                .into_values()
+                .flat_map(|it| it.into_iter().enumerate());
+            let items = ranked.sorted().map(|(_, item)| item).unique();
+            Finding {
+                reason,
+                message: format!("{}: {}", opening(reason), first_few(items, "; ")),
+                clients: evidence.clients.into_iter().take(CLIENTS_MAX).collect(),
+            }
+        });
+        findings.collect()
+    }
+}
+
+const fn opening(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Forbidden | Reason::MemoryBound => "Brokers refuse the group",
+        Reason::NoMembers => "No member is online, and these topics have unread messages",
+        Reason::SharedClientId => {
+            "Several processes use one client ID, and so read the same queues"
+        }
+        Reason::SubscriptionsDiffer => "The members subscribe differently",
+        Reason::MemberSilent => "Messages wait while a connected member sends nothing",
+        Reason::OrderBlocked => "An ordered queue waits for one message",
+        Reason::OffsetStuck => "The offset stays at one message",
+        Reason::QueueUnread => "No member takes the messages of these queues",
+        Reason::PopsTimeOut => "Popped messages of these topics time out again and again",
+        Reason::QueueListChanging => {
+            "Newer messages of these topics wait for those of the former queue list"
+        }
+        Reason::Throttled => "Reads are limited",
+        Reason::ExpiringSoon => {
+            "Unread messages of these topics are in the last quarter of their retention"
+        }
+        Reason::NotOrderly => "The group reads these FIFO topics out of order",
+        Reason::ModeIgnored => "The group's mode is not followed",
+    }
+}
+
+fn first_few(mut items: impl Iterator<Item = String>, separator: &str) -> String {
+    let named = items.by_ref().take(NAMED_MAX).join(separator);
+    match items.next() {
+        Some(_) => format!("{named}{separator}and more"),
+        None => named,
+    }
+}
+
+/// The first few of some names, in a fixed order.
+pub(super) fn names(all: &[String]) -> String {
+    first_few(all.iter().sorted().dedup().map(|it| printable(it)), ", ")
+}
+
+pub(super) fn printable(name: &str) -> String {
+    escaped(name, NAME_BYTES_MAX)
+}
+
+fn escaped(text: &str, bytes_max: usize) -> String {
+    let mut shown = String::new();
+    for letter in text.chars() {
+        let before = shown.len();
+        if letter.is_control() || reorders(letter) {
+            shown.extend(letter.escape_default());
+        } else {
+            shown.push(letter);
+        }
+        if shown.len() > bytes_max {
+            shown.truncate(before);
+            shown.push('…');
+            break;
+        }
+    }
+    shown
+}

@@ -1,0 +1,266 @@
+//! From the masters' facts to causes.
+//!
+//! **Invariant:** a queue that stands still gets one cause. Lag alone is none, and neither is anything that a restart
+//! or a rebalance ends within a minute, except for differing subscriptions and shared IDs, which do harm at once.
+
+use std::{collections::BTreeMap, slice};
+
+use rmq_protocol::body::{
+    GroupFacts, MessageRequestMode, QueueFacts, Setback, SetbackKind, Subscriptions,
+};
+
+use super::{
+    Diagnosis, NotChecked, Reason, Unchecked,
+    findings::{Findings, names, printable},
+};
+
+/// Outlasts a refresh of the routes (30 s) followed by a rebalance (20 s) and a commit (5 s).
+const PATIENCE_MILLIS: i64 = 60_000;
+/// A client's queues share its threads, so one of them may wait this long while it works off the others.
+const BUSY_PATIENCE_MILLIS: i64 = 600_000;
+const EXPIRING_PERCENT: i64 = 75;
+
+impl Diagnosis {
+    /// Diagnoses a group from the facts of each broker group, by its name.
+    #[must_use]
+    pub fn of(brokers: &BTreeMap<String, Result<GroupFacts, NotChecked>>) -> Self {
+        let mut group = Group {
+            everywhere: brokers.values().flatten().collect(),
+            found: Findings::default(),
+        };
+        group.check_members();
+        group.check_topics();
+        let mut unchecked = Vec::new();
+        for (broker, facts) in brokers {
+            let why = match facts {
+                Ok(facts) => {
+                    group.check_broker(broker, facts);
+                    blind_spot(facts)
+                }
+                Err(why) => Some(*why),
+            };
+            let broker = broker.clone();
+            unchecked.extend(why.map(|why| Unchecked { broker, why }));
+        }
+        Self {
+            findings: group.found.finish(),
+            unchecked,
+        }
+    }
+}
+
+fn blind_spot(facts: &GroupFacts) -> Option<NotChecked> {
+    if facts.has_backlog && facts.watched_millis < PATIENCE_MILLIS {
+        return Some(NotChecked::JustStarted);
+    }
+    (facts.light_waited_millis >= PATIENCE_MILLIS).then_some(NotChecked::LightQueues)
+}
+
+struct Group<'a> {
+    everywhere: Vec<&'a GroupFacts>,
+    found: Findings,
+}
+
+impl Group<'_> {
+    fn is_offline(&self) -> bool {
+        self.everywhere.iter().all(|it| it.members == 0)
+    }
+
+    fn check_members(&mut self) {
+        let mut alike: BTreeMap<&Subscriptions, Vec<String>> = BTreeMap::new();
+        for facts in &self.everywhere {
+            for one in &facts.conflicts {
+                alike
+                    .entry(&one.subscriptions)
+                    .or_default()
+                    .extend_from_slice(&one.clients);
+            }
+            for id in &facts.shared_ids {
+                let item = format!("{} from {}", printable(&id.client), names(&id.hosts));
+                self.found
+                    .add(Reason::SharedClientId, &item, slice::from_ref(&id.client));
+            }
+        }
+        for (subscriptions, clients) in alike {
+            let item = format!(
+                "{} by {}",
+                printable(&subscriptions.to_string()),
+                names(&clients)
+            );
+            self.found.add(Reason::SubscriptionsDiffer, &item, &clients);
+        }
+    }
+
+    fn check_topics(&mut self) {
+        let mut pullers: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for how in self.everywhere.iter().flat_map(|it| &it.topics) {
+            let topic = &how.topic;
+            if how.pops_time_out {
+                self.found.add(Reason::PopsTimeOut, topic, &[]);
+            }
+            if how.unordered_millis >= PATIENCE_MILLIS {
+                self.found.add(Reason::NotOrderly, topic, &how.pullers);
+            }
+            if how.other_mode_millis < PATIENCE_MILLIS {
+                continue;
+            }
+            if how.mode == Some(MessageRequestMode::Pop) {
+                pullers
+                    .entry(topic)
+                    .or_default()
+                    .extend_from_slice(&how.pullers);
+            } else {
+                self.found
+                    .add(Reason::ModeIgnored, &format!("{topic} is popped"), &[]);
+            }
+        }
+        for (topic, clients) in pullers {
+            let by = if clients.is_empty() { "" } else { " by " };
+            let item = format!("{topic} is pulled{by}{}", names(&clients));
+            self.found.add(Reason::ModeIgnored, &item, &clients);
+        }
+    }
+
+    fn check_broker(&mut self, broker: &str, facts: &GroupFacts) {
+        let lagging = || {
+            facts
+                .queues
+                .iter()
+                .filter(|it| it.waited_millis >= PATIENCE_MILLIS)
+        };
+        for setback in facts
+            .setbacks
+            .iter()
+            .filter(|it| it.millis >= PATIENCE_MILLIS)
+        {
+            let holds_back = match setback.kind {
+                // A quota that only smooths bursts does its job.
+                SetbackKind::Rate => {
+                    facts.light_waited_millis >= PATIENCE_MILLIS
+                        || lagging().any(|queue| applies(setback, queue))
+                }
+                // Anybody can be denied in the name of a group whose members are fine.
+                SetbackKind::Denied => self.is_offline(),
+                _ => true,
+            };
+            if holds_back {
+                self.add_setback(setback);
+            }
+        }
+        for queue in lagging().filter(|it| it.retention_percent >= EXPIRING_PERCENT) {
+            self.found.add(Reason::ExpiringSoon, &queue.topic, &[]);
+        }
+        for queue in &facts.queues {
+            self.check_queue(broker, facts, queue);
+        }
+    }
+
+    fn add_setback(&mut self, setback: &Setback) {
+        let reason = match setback.kind {
+            SetbackKind::Denied | SetbackKind::Other => Reason::Forbidden,
+            SetbackKind::Rate | SetbackKind::Connections => Reason::Throttled,
+            SetbackKind::Memory => Reason::MemoryBound,
+        };
+        self.found.add(reason, &setback.detail, &[]);
+    }
+
+    fn check_queue(&mut self, broker: &str, facts: &GroupFacts, queue: &QueueFacts) {
+        let silent = silent_owners(facts, queue);
+        // A member whose requests are refused only seems to be silent.
+        let is_at_fault = |setback: &&Setback| match setback.kind {
+            SetbackKind::Rate => !queue.is_delivered && silent.is_empty(),
+            _ => !queue.is_delivered || queue.client.is_none() || !silent.is_empty(),
+        };
+        let setbacks = facts
+            .setbacks
+            .iter()
+            .filter(|it| it.millis > 0 && applies(it, queue));
+        let setbacks: Vec<_> = setbacks.filter(is_at_fault).collect();
+        // Brokers drop a silent member after two minutes, so there is less time to name it.
+        if setbacks.is_empty()
+            && !silent.is_empty()
+            && queue.still_millis >= GroupFacts::NOTABLE_MILLIS
+        {
+            for client in silent {
+                self.found.add(
+                    Reason::MemberSilent,
+                    &printable(client),
+                    slice::from_ref(client),
+                );
+            }
+            return;
+        }
+        if queue.still_millis < PATIENCE_MILLIS {
+            return;
+        }
+        if let Some(setting) = &queue.forbidden_by {
+            self.found.add(Reason::Forbidden, setting, &[]);
+        } else if queue.is_behind_barrier {
+            self.found.add(Reason::QueueListChanging, &queue.topic, &[]);
+        } else if !setbacks.is_empty() {
+            for setback in setbacks {
+                self.add_setback(setback);
+            }
+        } else if !self.awaits_turn(queue) {
+            self.blame_members(broker, queue);
+        }
+    }
+
+    fn awaits_turn(&self, queue: &QueueFacts) -> bool {
+        let is_busy = |facts: &&GroupFacts| {
+            if queue.is_popped {
+                facts.pops_catch_up
+            } else {
+                queue
+                    .client
+                    .as_ref()
+                    .is_some_and(|it| facts.catching_up.contains(it))
+            }
+        };
+        queue.still_millis < BUSY_PATIENCE_MILLIS && self.everywhere.iter().any(is_busy)
+    }
+
+    /// The broker would deliver the queue's messages.
+    fn blame_members(&mut self, broker: &str, queue: &QueueFacts) {
+        let place = format!("{} queue {} on {broker}", queue.topic, queue.queue);
+        if self.is_offline() {
+            self.found.add(Reason::NoMembers, &queue.topic, &[]);
+        } else if queue.is_delivered || queue.client.is_some() {
+            let reason = if queue.is_ordered {
+                Reason::OrderBlocked
+            } else {
+                Reason::OffsetStuck
+            };
+            let who = queue
+                .client
+                .as_deref()
+                .map_or_else(|| "a member".to_owned(), printable);
+            let id = queue
+                .unique_id
+                .as_ref()
+                .map(|id| format!(" (unique ID {id})"));
+            let item = format!(
+                "{who} has not finished offset {} of {place}{}",
+                queue.offset,
+                id.unwrap_or_default()
+            );
+            self.found.add(reason, &item, queue.client.as_slice());
+        } else if !self.found.has(Reason::SubscriptionsDiffer) {
+            // With differing subscriptions, each heartbeat would change the list of queues.
+            self.found.add(Reason::QueueUnread, &place, &[]);
+        }
+    }
+}
+
+fn applies(setback: &Setback, queue: &QueueFacts) -> bool {
+    setback
+        .topic
+        .as_ref()
+        .is_none_or(|topic| *topic == queue.topic)
+}
+
+/// A queue that nobody is known to have may be the share of any silent member.
+fn silent_owners<'a>(facts: &'a GroupFacts, queue: &QueueFacts) -> Vec<&'a String> {
+    let may_own = |id: &&String| queue.client.as_ref().is_none_or(|owner| owner == *id);
+    facts.silent.iter().filter(may_own).collect()
+}

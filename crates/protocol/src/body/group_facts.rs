@@ -1,0 +1,147 @@
+//! What one master has seen of a consumer group, from which tools work out why the group is stuck.
+//!
+//! **Invariant:** no duration is longer than the time for which this master has watched. A group that keeps up has no
+//! entry for any queue.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{MessageRequestMode, Subscribers, json_body};
+
+/// Response to `GET_GROUP_FACTS`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct GroupFacts {
+    /// For how long this broker has watched as master; 0 if it is none.
+    pub watched_millis: i64,
+    /// Whether the group has yet to finish any message here, however new.
+    pub has_backlog: bool,
+    /// For how long its oldest message in any lite topic or light queue has waited. `queues` leaves those out.
+    pub light_waited_millis: i64,
+    /// The number of connected members.
+    pub members: usize,
+    /// The client IDs of members that have missed a heartbeat and commit nothing.
+    pub silent: Vec<String>,
+    /// Client IDs under which two connections commit the same queue in turns.
+    pub shared_ids: Vec<SharedId>,
+    /// The different ways in which the members subscribe. Empty if they agree.
+    pub conflicts: Vec<Subscribers>,
+    /// The members that have just finished messages that had waited long.
+    pub catching_up: Vec<String>,
+    /// The same for pops, which name no client.
+    pub pops_catch_up: bool,
+    /// The topics that are not read as intended.
+    pub topics: Vec<TopicFacts>,
+    /// The queues that have lagged for [`Self::NOTABLE_MILLIS`]. Of very many, those that stand still come first.
+    pub queues: Vec<QueueFacts>,
+    /// Why the group's requests have lately been refused or delayed.
+    pub setbacks: Vec<Setback>,
+}
+
+impl GroupFacts {
+    /// A shorter lag is not reported.
+    pub const NOTABLE_MILLIS: i64 = 30_000;
+}
+
+/// A client ID that two processes use.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct SharedId {
+    /// The ID.
+    pub client: String,
+    /// The IP addresses that use it.
+    pub hosts: Vec<String>,
+}
+
+/// How a group reads one topic.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct TopicFacts {
+    /// The topic.
+    pub topic: String,
+    /// The mode that was set for the group in it.
+    pub mode: Option<MessageRequestMode>,
+    /// For how long somebody has read it in the other mode.
+    pub other_mode_millis: i64,
+    /// For how long it has been read out of order, if it is a FIFO topic.
+    pub unordered_millis: i64,
+    /// The members that pull it.
+    pub pullers: Vec<String>,
+    /// Whether pops have timed out, and later pops of retries have too.
+    pub pops_time_out: bool,
+}
+
+/// A queue and its head, the first message that the group wants and has not finished.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct QueueFacts {
+    /// The topic.
+    pub topic: String,
+    /// The queue.
+    pub queue: u32,
+    /// The offset of the head.
+    pub offset: i64,
+    /// The ID that the producer gave the head, if the caller may read the topic.
+    pub unique_id: Option<String>,
+    /// For how long the head has waited.
+    pub waited_millis: i64,
+    /// For how much of that time the group has not moved in this queue.
+    pub still_millis: i64,
+    /// How much of the head's retention has passed.
+    pub retention_percent: i64,
+    /// The member that commits or locks the queue, or for which a proxy keeps the head invisible.
+    pub client: Option<String>,
+    /// Whether this broker has delivered the head.
+    pub is_delivered: bool,
+    /// Whether the group pops the queue.
+    pub is_popped: bool,
+    /// Whether later messages wait for the head.
+    pub is_ordered: bool,
+    /// Whether the head was sent under a list of queues that the group may not read yet.
+    pub is_behind_barrier: bool,
+    /// The setting that forbids the group to read the queue.
+    pub forbidden_by: Option<String>,
+}
+
+/// One reason for which requests were refused or delayed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Setback {
+    /// Its kind.
+    pub kind: SetbackKind,
+    /// The topic that was to be read; none for a heartbeat.
+    pub topic: Option<String>,
+    /// The permission or the limit, in words.
+    pub detail: String,
+    /// The time from the first such request to the latest.
+    pub millis: i64,
+}
+
+/// What has refused or delayed a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum SetbackKind {
+    /// Access control.
+    Denied,
+    /// A quota on a rate.
+    Rate,
+    /// A quota on connections.
+    Connections,
+    /// A bound on the broker's memory.
+    Memory,
+    /// A kind that a later version has added.
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+/// Body of `REPORT_DENIALS`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Denials {
+    /// Pairs of a consumer group and why a call in its name was denied.
+    pub groups: BTreeSet<(String, String)>,
+}
+
+json_body!(GroupFacts, Denials);

@@ -17,6 +17,9 @@ data:
     if phase == "Paused" or phase == "Hibernated" or ready.reason == "ClusterPaused" then
       return health("Suspended", conditions[phase or "Ready"])
     end
+    if ready.reason == "Sealed" then
+      return health("Suspended", ready)
+    end
     if (conditions.Stalled or {}).status == "True" then
       return health("Degraded", conditions.Stalled)
     end

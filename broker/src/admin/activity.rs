@@ -65,7 +65,11 @@ fn group(
     let (shared, name) = (&features.shared, config.group_name.as_str());
     let history = shared.tables.history();
     let online = shared.sessions.consumers().view(name);
-
+    let has_popped = topics
+        .iter()
+        .any(|backlog| !features.pops.of_group(&backlog.topic, name).is_empty());
+    // The state of pops outlasts a return to pull.
+    let has_returned = config.mode() == Some(rmq_protocol::body::MessageRequestMode::Pull);
     GroupActivity {
         name: name.to_owned(),
         enabled: config.consume_enable,
@@ -73,10 +77,7 @@ fn group(
             || history.last_subscriptions(name).broadcasting,
             |view| view.model == MessageModel::Broadcasting,
         ),
-        pops: lite::parent_of(&shared.tables, name).is_some()
-            || topics
-                .iter()
-                .any(|backlog| !features.pops.of_group(&backlog.topic, name).is_empty()),
+        pops: lite::parent_of(&shared.tables, name).is_some() || (has_popped && !has_returned),
         clients: Some(online.map_or(0, |view| view.members.len())),
         topics,
     }

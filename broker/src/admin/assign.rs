@@ -13,8 +13,9 @@ use rmq_protocol::body::{
 };
 use rmq_types::{TopicName, system};
 
+use super::modes;
 use crate::{
-    config::{RequestMode, Settings},
+    config::Settings,
     features::Features,
     shared::{
         Answer, Call, Failure, Shared, Tables,
@@ -86,9 +87,8 @@ pub(crate) fn query(features: &Arc<Features>, call: &Call<'_>) -> Answer {
     namespace::pair(shared, call, &mut asked.topic, &mut asked.consumer_group);
     TopicName::check(&asked.topic)?;
     let settings = shared.settings.get();
-    let mode = mode_of(&shared.tables, &settings, &asked);
-    let share = share_of(features, &settings, &asked, &mode);
-    let assignments = share.map(|queues| {
+    let assignments = modes::in_force(features, &settings, &asked).and_then(|mode| {
+        let queues = share_of(features, &settings, &asked, &mode)?;
         let assigned = |queue: MessageQueue| MessageQueueAssignment {
             attachments: None,
             message_queue: MessageQueue {
@@ -97,37 +97,12 @@ pub(crate) fn query(features: &Arc<Features>, call: &Call<'_>) -> Answer {
             },
             mode: mode.mode,
         };
-        queues.into_iter().map(assigned).collect()
+        Some(queues.into_iter().map(assigned).collect())
     });
     let body = QueryAssignmentResponse {
         message_queue_assignments: assignments,
     };
     Ok(success().with_body(body.to_json()))
-}
-
-/// What was set for the topic and group, else the broker's default; retry topics are pulled.
-fn mode_of(
-    tables: &Tables,
-    settings: &Settings,
-    asked: &QueryAssignmentRequest,
-) -> SetMessageRequestMode {
-    if let Some(mode) = tables.modes().get(&asked.topic, &asked.consumer_group) {
-        return mode;
-    }
-    let is_pop = settings.default_message_request_mode == RequestMode::Pop
-        && !asked.topic.starts_with(system::RETRY_PREFIX);
-    let (mode, pop_share_queue_num) = if is_pop {
-        let shared_with = settings.default_pop_share_queue_num.get() as i32;
-        (MessageRequestMode::Pop, shared_with)
-    } else {
-        (MessageRequestMode::Pull, 0)
-    };
-    SetMessageRequestMode {
-        consumer_group: asked.consumer_group.clone(),
-        mode,
-        pop_share_queue_num,
-        topic: asked.topic.clone(),
-    }
 }
 
 /// `None`: nothing can be said, the client keeps what it has.
@@ -217,6 +192,14 @@ pub(crate) fn set_mode(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     }
     shared.tables.topic(&mode.topic)?;
     shared.find_group_for(call, &mode.consumer_group)?;
+    let group = &mode.consumer_group;
+    let of_group = shared.tables.groups().get(group).and_then(|it| it.mode());
+    if let Some(other) = of_group.filter(|it| *it != mode.mode) {
+        return Err(Failure::parameter(format!(
+            "the group {group} has the mode {other} on all its topics; change spec.mode of its ConsumerGroup, or run \
+             `rocketmq admin group create {group} --mode default` to set modes by topic"
+        )));
+    }
     let key = key(&["mode", &mode.topic, &mode.consumer_group]);
     shared.charge(call, Kept::Setting, [(key, SETTING_BYTES)])?;
     shared.tables.modes().set(mode)?;
@@ -224,8 +207,8 @@ pub(crate) fn set_mode(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 }
 
 /// Code 402.
-pub(crate) fn all_modes(tables: &Tables, _call: &Call<'_>) -> Answer {
-    Ok(success().with_body(tables.modes().all().to_json()))
+pub(crate) fn all_modes(tables: &Tables, call: &Call<'_>) -> Answer {
+    Ok(success().with_body(modes::report(tables, call).to_json()))
 }
 
 #[cfg(test)]

@@ -91,6 +91,10 @@ fn prepare(shared: &Shared, config: &mut SubscriptionGroupConfig) -> Result<(), 
     if is_lite(config) && !current.as_deref().is_some_and(is_lite) {
         shared.role.require(Capability::LightQueues)?;
     }
+    // An older member would ignore the mode after a failover.
+    if config.mode().is_some() && config.mode() != current.and_then(|it| it.mode()) {
+        shared.role.require(Capability::GroupModes)?;
+    }
     Ok(())
 }
 

@@ -79,6 +79,12 @@ pub(crate) fn info(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     let capabilities = Capability::of(&features.shared.settings.get());
     let names: Vec<_> = capabilities.into_iter().map(Capability::name).collect();
     table.put(Capability::KEY, names.join(","));
+    table.put("sealed", features.shared.role.is_sealed());
+    table.put("storedStateBytes", features.shared.access.stored_bytes());
+    table.put(
+        "storedStateBytesMax",
+        features.shared.settings.get().stored_bytes_max.get(),
+    );
     group(features, &mut table);
     Ok(success().with_body(KvTable { table: table.0 }.to_json()))
 }

@@ -67,6 +67,17 @@ impl RequestModes {
         })
     }
 
+    /// Sets a mode unless one is set; waits for the disk.
+    pub(crate) fn set_if_absent(&self, mode: SetMessageRequestMode) -> Result<(), PersistError> {
+        self.edit(|next| {
+            next.message_request_mode_map
+                .entry(mode.topic.clone())
+                .or_default()
+                .entry(mode.consumer_group.clone())
+                .or_insert(mode);
+        })
+    }
+
     /// Forgets a group's modes; waits for the disk.
     pub(crate) fn remove_group(&self, group: &str) -> Result<(), PersistError> {
         self.edit(|next| {

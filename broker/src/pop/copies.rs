@@ -12,7 +12,7 @@ use rmq_pop::{
     redelivery::{Destination, RetryRule, destination, retry_max},
 };
 use rmq_protocol::{
-    body::TopicConfig,
+    body::{MessageRequestMode, SubscriptionGroupConfig, TopicConfig},
     message::{
         Record,
         properties::{self, names},
@@ -21,14 +21,14 @@ use rmq_protocol::{
 use rmq_store::{Append, Patience, ReadRequest, ReadStatus, RecordSlice};
 use rmq_types::{QueueOffset, pop::PopTopic, system::dlq_topic};
 
-use super::{Cell, Pops, step::locked};
+use super::{Cell, Place, Pops, step::locked};
 use crate::{
     config::FlushDiskType,
     config::Identity,
     metadata::{PERM_READ, PERM_WRITE},
     metrics::{MessageType, Stat},
     shared::{
-        Filter, Shared, change_log, copy,
+        Filter, Shared, Tables, change_log, copy,
         ledger::{Kept, key, offset_bytes},
     },
 };
@@ -117,12 +117,15 @@ fn prepare(shared: &Shared, cell: &Cell, copy: Copy) -> Result<Ready, Copied> {
         return Err(Copied::Gone);
     };
     let counts = !matches!(copy, Copy::Again(message) if message.suspended);
+    let is_for_pull = config.mode() == Some(MessageRequestMode::Pull)
+        && !shares_first_form(&shared.tables, place);
     let rule = RetryRule {
-        max: retry_max(config.retry_max_times).filter(|_| counts),
-        v2: shared.settings.get().enable_retry_topic_v2,
+        max: retries_of(&config).filter(|_| counts),
+        v2: shared.settings.get().enable_retry_topic_v2 && !is_for_pull,
     };
     let before = u32::try_from(record.reconsume_times).unwrap_or(0);
     let to = match copy {
+        Copy::Again(_) if is_for_pull => destination(group, place.topic.as_str(), before, rule),
         Copy::Again(_) => destination(group, stored, before, rule),
         Copy::Dead(_) => Destination::DeadLetter {
             topic: dlq_topic(group),
@@ -145,6 +148,25 @@ fn prepare(shared: &Shared, cell: &Cell, copy: Copy) -> Result<Ready, Copied> {
         dead,
         text,
     })
+}
+
+/// When its own last attempt fails, Java's pop consumer acknowledges the message. By default it has the same limit as
+/// the group, which must therefore stop one attempt earlier to get a dead letter.
+fn retries_of(config: &SubscriptionGroupConfig) -> Option<u32> {
+    const JAVA_RETRIES: u32 = 16;
+    match retry_max(config.retry_max_times)? {
+        JAVA_RETRIES if config.mode() == Some(MessageRequestMode::Pop) => Some(JAVA_RETRIES - 1),
+        other => Some(other),
+    }
+}
+
+/// Whether another group could have a retry topic called `%RETRY%group_topic` too. If not, a group that has returned
+/// to pull uses that name, because Java's consumer pulls no other.
+fn shares_first_form(tables: &Tables, place: &Place) -> bool {
+    let name = format!("{}_{}", place.group, place.topic);
+    let ends = name.match_indices('_').map(|(at, _)| at);
+    let mut groups = ends.chain([name.len()]).map(|end| &name[..end]);
+    groups.any(|it| it != place.group.as_str() && tables.groups().contains(it))
 }
 
 /// The message at exactly this offset.

@@ -79,6 +79,8 @@ pub(super) fn locked<R>(
     let now = pops.now();
     let first = out.len();
     let mut state = cell.lock();
+    let committed_before = state.queue.committed();
+    let next_before = state.queue.next();
     let result = event(&mut state.queue, now, out);
     if state.gone {
         return result;
@@ -94,7 +96,14 @@ pub(super) fn locked<R>(
         _ => None,
     });
     if let Some(offset) = last.into_iter().next() {
-        commit(&pops.shared.tables, cell, offset);
+        // After a return to pull, the end of an old pop must not take back what was pulled since.
+        let only_finishes =
+            committed_before.is_some_and(|it| it < offset) && state.queue.next() == next_before;
+        let (stored, _, id) = cell.place.key();
+        if !only_finishes || pops.offsets().committed(stored, group, id) < Some(offset.get() as i64)
+        {
+            commit(&pops.shared.tables, cell, offset);
+        }
     }
     pops.shared.process.tempo.stir();
     keep(pops, cell, &mut state, now);
@@ -170,6 +179,7 @@ pub(super) fn carry_out(pops: &Pops, cell: &Arc<Cell>, out: &mut Actions, carrie
         let copies: Vec<copies::Copy> = out.iter().filter_map(copies::Copy::of).collect();
         let copies = archived::postpone(pops, cell, copies);
         if !copies.is_empty() {
+            cell.note_copies(&copies);
             copies::make(pops, cell, &copies, &mut more);
         }
         for action in out.drain(..) {

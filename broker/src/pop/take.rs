@@ -7,7 +7,8 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use rmq_pop::{
-    Batch, Begin, Bounds, Init, Invisible, Nothing, OrderAsk, PopAsk, Popped, Read, ReadOrder,
+    Action, Batch, Begin, Bounds, Init, Invisible, Nothing, OrderAsk, PopAsk, Popped, Read,
+    ReadOrder,
     plan::{PlanAsk, QueueOrder, Source, plan},
     redelivery::retry_max,
 };
@@ -183,7 +184,10 @@ fn repeated_sources(pops: &Pops, wish: &Wish, random: u32) -> Vec<Source> {
 fn cell_of(pops: &Pops, wish: &Wish, source: Source) -> Option<Arc<Cell>> {
     let (topic, group) = (&wish.topic.topic_name, &wish.group.group_name);
     let cell = pops.cell_or_made((topic, source.topic), group, source.queue)?;
-    cell.lock().charge_to(&wish.charge.payer);
+    let mut state = cell.lock();
+    state.charge_to(&wish.charge.payer);
+    state.signs.note_pop(wish.order);
+    drop(state);
     Some(cell)
 }
 
@@ -235,6 +239,11 @@ fn place_all(pops: &Pops, wish: &Wish) {
     for cell in cells.chain([Arc::clone(&first)]) {
         let id = cell.place.queue as i32;
         if pops.offsets().committed(topic, group, id).is_none() {
+            // A member that pulled here and hung at its first message has committed nothing.
+            if let Some(start) = pops.offsets().offset_or_start(topic, group, id) {
+                pops.offsets().commit(topic, group, id, start);
+                continue;
+            }
             let mut bounds = bounds(&pops.shared, &cell, None);
             if let Some(end) = start_after_old_part(wish, id, &bounds) {
                 pops.offsets().commit(topic, group, id, end);
@@ -460,6 +469,12 @@ fn begin(pops: &Pops, cell: &Arc<Cell>, ask: &PopAsk<'_>) -> (Begin, i64) {
         };
         if let Some(to) = reset {
             queue.reset(QueueOffset::new(to.max(0) as u64), out);
+        }
+        // The last member to change from pull to pop commits an offset that the others have long passed.
+        if let (Some(stored), Some(own)) = (bounds.stored, queue.committed())
+            && stored < own
+        {
+            out.push(Action::Commit(own));
         }
         let begun = queue.begin_pop(now, ask, &bounds, out);
         let position = queue.figures().position.get();

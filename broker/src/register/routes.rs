@@ -3,12 +3,16 @@
 //! **Invariant:** a NameServer that does not answer never makes a topic look smaller: the last answer
 //! stays in use, and without one there is none. With no NameServer configured this broker is alone.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use rmq_net::Client;
 use rmq_protocol::{
-    body::{MessageQueue, TopicRouteData},
+    body::{MessageQueue, MessageRequestModes, TopicRouteData},
     header,
     remoting::{Command, request_code, response_code},
     shard,
@@ -36,11 +40,21 @@ struct Kept {
     queues: Option<Queues>,
 }
 
+/// What the other broker groups last reported about the modes of consumer groups.
+#[derive(Debug, Default)]
+pub(crate) struct PeerModes {
+    /// When the last round of requests began, on the steady clock.
+    pub(crate) asked_at: Option<Timestamp>,
+    /// By broker group; `None` until the first round has ended.
+    pub(crate) tables: Option<BTreeMap<String, MessageRequestModes>>,
+}
+
 /// The answers kept.
 #[derive(Debug)]
 pub(crate) struct Routes {
     client: Client,
     kept: Mutex<HashMap<String, Kept>>,
+    pub(crate) modes: Mutex<PeerModes>,
 }
 
 impl Routes {
@@ -50,6 +64,7 @@ impl Routes {
         Self {
             client,
             kept: Mutex::default(),
+            modes: Mutex::default(),
         }
     }
 

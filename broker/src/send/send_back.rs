@@ -17,7 +17,7 @@ use rmq_protocol::{
     remoting::{VERSION_MAX_RECONSUME, response_code},
 };
 use rmq_store::Append;
-use rmq_types::{CommitLogOffset, limits::PROPERTIES_BYTES_MAX, system};
+use rmq_types::{CommitLogOffset, limits::PROPERTIES_BYTES_MAX, pop::popped_topic, system};
 
 use super::Sends;
 use crate::{
@@ -93,7 +93,7 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     let limit = retry_limit(call.header.version, header.max_reconsume_times, &config);
     let dead = header.delay_level < 0
         || record.reconsume_times >= limit
-        || least_of_retry(&record).len() > PROPERTIES_BYTES_MAX;
+        || least_of_retry(&record, group).len() > PROPERTIES_BYTES_MAX;
     let (topic, queues) = if dead {
         (system::dlq_topic(group), 1)
     } else {
@@ -110,13 +110,14 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
         sends,
         call,
         &record,
+        group,
         (&topic, queue),
         if dead { None } else { Some(header.delay_level) },
     )?;
     let origin = properties::get_str(record.properties, names::RETRY_TOPIC);
     // The producer may have chosen that name, and statistics go only with their topic.
     let origin = origin.filter(|it| shared.tables.topics().contains(it));
-    let origin = origin.unwrap_or(record.topic);
+    let origin = origin.unwrap_or(popped_topic(record.topic, group));
     let payer = shared.access.payer(call, Kept::Setting);
     let counted = shared.counted_group(&payer, Stat::SendBackNums, origin, group);
     let key = reader_key(origin, counted);
@@ -129,22 +130,24 @@ pub(crate) fn send_back(sends: &Arc<Sends>, call: &Call<'_>) -> Answer {
     Ok(success())
 }
 
-/// Clients find the listener of a retried message by its first topic.
-fn note_topic(record: &Record<'_>, text: &mut Vec<u8>) {
+/// Clients find the listener of a retried message by its first topic. A group that has returned from pop to pull
+/// also sends back messages of its pop retry topics.
+fn note_topic(record: &Record<'_>, group: &str, text: &mut Vec<u8>) {
     if properties::get(record.properties, names::RETRY_TOPIC).is_none() {
-        properties::push(text, names::RETRY_TOPIC, record.topic.as_bytes());
+        let topic = popped_topic(record.topic, group);
+        properties::push(text, names::RETRY_TOPIC, topic.as_bytes());
     }
 }
 
 /// The fewest properties with which a message can come again.
-fn least_of_retry(record: &Record<'_>) -> Vec<u8> {
+fn least_of_retry(record: &Record<'_>, group: &str) -> Vec<u8> {
     let mut text = Vec::new();
     properties::copy_without(
         record.properties,
         [OF_THE_WAY, SPARE].as_flattened(),
         &mut text,
     );
-    note_topic(record, &mut text);
+    note_topic(record, group, &mut text);
     text
 }
 
@@ -152,6 +155,7 @@ fn store_copy(
     sends: &Sends,
     call: &Call<'_>,
     record: &Record<'_>,
+    group: &str,
     (topic, queue_id): (&str, u32),
     level: Option<i32>,
 ) -> Result<(), Failure> {
@@ -159,11 +163,12 @@ fn store_copy(
     let mut text = Vec::with_capacity(record.properties.len() + 256);
     properties::copy_without(record.properties, &OF_THE_WAY, &mut text);
     let own = text.len();
-    note_topic(record, &mut text);
+    note_topic(record, group, &mut text);
     copy::note_origin(&shared.identity, record, &mut text);
     if level.is_none() {
         let origin = properties::get(record.properties, names::RETRY_TOPIC);
-        copy::note_dead(&mut text, origin.unwrap_or(record.topic.as_bytes()));
+        let topic = popped_topic(record.topic, group);
+        copy::note_dead(&mut text, origin.unwrap_or(topic.as_bytes()));
     }
     properties::push(&mut text, names::WAIT, b"false");
     if level.is_none() {
@@ -182,7 +187,8 @@ fn store_copy(
     });
     // What fits here fits when it is due: its delivery adds only `WAIT`, which it has.
     if text.len() > PROPERTIES_BYTES_MAX {
-        (text, rest) = (least_of_retry(record), None);
+        text = least_of_retry(record, group);
+        rest = None;
     }
     let mut append = Append {
         reconsume_times: record.reconsume_times.saturating_add(1),

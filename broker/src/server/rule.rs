@@ -58,6 +58,7 @@ pub(super) const HEARTBEAT: Rule = Rule::Use(|on| {
             let groups = namespace::memberships(on.shared, on.call, consumer);
             groups.iter().try_for_each(|(group, subscriptions)| {
                 let topics = subscriptions.iter().map(|one| one.topic.as_str());
+                let topics = topics.filter(|topic| !is_pop_retry_elsewhere(on, group, topic));
                 // Tools browse with Get, and some of them send heartbeats.
                 let actions = if *group == TOOLS_GROUP {
                     READ
@@ -268,6 +269,16 @@ fn subscribe<'t>(
         .into_iter()
         .filter(|topic| !is_own(topic))
         .try_for_each(|topic| on.topic(topic, actions))
+}
+
+/// A Java consumer that is told to pull subscribes to `%RETRY%group_topic` on all its brokers. One without the topic
+/// would take that for the retry topic of another group.
+fn is_pop_retry_elsewhere(on: &Scope<'_>, group: &str, topic: &str) -> bool {
+    let popped = rmq_types::pop::popped_topic(topic, group);
+    popped != topic
+        && !on.shared.tables.topics().contains(topic)
+        && !on.shared.tables.topics().contains(popped)
+        && on.topic(popped, Actions::SUB).is_ok()
 }
 
 /// As in Java, Create also allows changes.

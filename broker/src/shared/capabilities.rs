@@ -32,6 +32,8 @@ pub(crate) enum Capability {
     SafeChanges,
     /// The fixed lists of queues, and their barriers.
     KeepOrder,
+    /// The mode of a whole consumer group.
+    GroupModes,
 }
 
 impl Capability {
@@ -39,7 +41,7 @@ impl Capability {
     pub(crate) const KEY: &str = "capabilities";
     /// The key that names the history of a member's log.
     pub(crate) const HISTORY_KEY: &str = "replicationHistory";
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::Timers,
         Self::Transactions,
         Self::Users,
@@ -49,6 +51,7 @@ impl Capability {
         Self::LightQueues,
         Self::SafeChanges,
         Self::KeepOrder,
+        Self::GroupModes,
     ];
 
     /// Those that a broker with these settings has, and expects of the other members.
@@ -68,6 +71,7 @@ impl Capability {
             Self::LightQueues => "lightQueues",
             Self::SafeChanges => "safeChanges",
             Self::KeepOrder => "keepOrder",
+            Self::GroupModes => "groupModes",
         }
     }
 

@@ -11,11 +11,11 @@ use std::{
 
 use parking_lot::{Mutex, MutexGuard};
 use rmq_protocol::{
-    body::{SubscriptionGroupConfig, TopicConfig},
+    body::{MessageRequestMode, SubscriptionGroupConfig, TopicConfig},
     remoting::response_code,
 };
 use rmq_store::MessageStore;
-use rmq_types::light;
+use rmq_types::{light, system::RETRY_PREFIX};
 
 use super::{Failure, History};
 use crate::{
@@ -150,6 +150,15 @@ impl Tables {
     /// Pull or pop.
     pub(crate) fn modes(&self) -> &Arc<RequestModes> {
         &self.modes
+    }
+
+    /// The mode that somebody has set here: that of the whole group, or else that for this topic.
+    pub(crate) fn stated_mode(&self, topic: &str, group: &str) -> Option<MessageRequestMode> {
+        if topic.starts_with(RETRY_PREFIX) {
+            return None;
+        }
+        let of_group = self.groups().get(group).and_then(|it| it.mode());
+        of_group.or_else(|| Some(self.modes.get(topic, group)?.mode))
     }
 
     /// Whether the files of the tables can be written.

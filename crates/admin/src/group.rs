@@ -13,8 +13,8 @@ use rmq_protocol::{
 use rmq_types::{GroupName, TopicName, system};
 
 use crate::{
-    AdminClient, Answers, AskError, LiteChange, Scope, Target, TargetError, TopicDeletion,
-    answers::ask_all, client::request, pages::read_groups, topic_delete::Reach,
+    AdminClient, Answers, AskError, GroupMode, LiteChange, RetryDelays, Scope, Target, TargetError,
+    TopicDeletion, answers::ask_all, client::request, pages::read_groups, topic_delete::Reach,
 };
 
 /// Settings to give a group; what is `None` keeps its value, or gets the default in a new group.
@@ -30,12 +30,18 @@ pub struct GroupChange {
     pub retry_max: Option<u32>,
     /// Queues of its retry topic.
     pub retry_queues: Option<u32>,
+    /// The waits before its retries.
+    pub retry_delays: Option<RetryDelays>,
+    /// Whether it pulls or pops.
+    pub mode: Option<GroupMode>,
     /// Its binding to lite topics.
     pub lite: LiteChange,
 }
 
 impl GroupChange {
-    fn apply(&self, mut config: SubscriptionGroupConfig) -> SubscriptionGroupConfig {
+    /// The settings of a group after the change.
+    #[must_use]
+    pub fn apply(&self, mut config: SubscriptionGroupConfig) -> SubscriptionGroupConfig {
         if let Some(enable) = self.consume_enable {
             config.consume_enable = enable;
         }
@@ -50,6 +56,12 @@ impl GroupChange {
         }
         if let Some(queues) = self.retry_queues {
             config.retry_queue_nums = i32::try_from(queues).unwrap_or(i32::MAX);
+        }
+        if let Some(delays) = &self.retry_delays {
+            delays.apply(&mut config);
+        }
+        if let Some(mode) = self.mode {
+            mode.apply(&mut config);
         }
         self.lite.apply(&mut config);
         config

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rmq_protocol::{
     body::{
         AclInfo, ClusterInfo, ConsumerConnection, ConsumerRunningInfo, KvConfigFile, KvTable,
-        ProducerTable, SubscriptionGroupConfig, TopicConfig, TopicConfigWrapper, UserInfo,
+        MessageRequestModes, ProducerTable, SubscriptionGroupConfig, TopicConfig,
+        TopicConfigWrapper, UserInfo,
     },
     header::{GET_ALL_KV_CONFIG, GetConsumerRunningInfo, KvNamespace, PutKv, ROSTER_NAMESPACE},
     remoting::{Command, request_code, response_code},
@@ -83,6 +84,8 @@ pub struct OldMaster {
     pub static_topics: Vec<String>,
     /// All consumer groups.
     pub groups: BTreeMap<String, SubscriptionGroupConfig>,
+    /// The modes that are set for a topic and a group.
+    pub modes: MessageRequestModes,
     /// The groups that have connected consumers.
     pub consumers: BTreeMap<String, OldConsumerGroup>,
     /// Connected producers.
@@ -239,6 +242,15 @@ impl AdminClient {
         } else {
             let line = "producers: a broker older than 4.9.4 cannot list them";
             master.unseen.push(line.to_owned());
+        }
+        if master.version >= Some((5, 0, 0)) {
+            let modes = Command::request(request_code::GET_ALL_MESSAGE_REQUEST_MODE);
+            let read = self
+                .fetch(addr, modes, MessageRequestModes::from_json)
+                .await;
+            master.modes = master
+                .or_unseen("modes of consumer groups", read)
+                .unwrap_or_default();
         }
         if master.has_users() {
             let users = Command::request(request_code::AUTH_LIST_USER);

@@ -27,11 +27,13 @@ mod client;
 mod clocks;
 mod cluster;
 mod config;
+mod consuming;
 mod controller;
 mod dead_letter;
 mod decided;
 mod decimal;
 mod delivery;
+mod diagnosis;
 mod endpoints;
 mod error;
 mod field;
@@ -90,12 +92,14 @@ pub use backlog::{GroupBacklog, OffsetMove, QueueBacklog};
 pub use cause::Cause;
 pub use client::{AdminClient, AdminOptions};
 pub use config::ConfigMap;
+pub use consuming::{GroupMode, GroupSettingError, RetryDelays};
 pub use controller::{
     ControllerBelief, ControllerError, ControllerSight, Controllers, Elect, Elected,
     split_addresses,
 };
 pub use dead_letter::DeadLetterQueue;
 pub use delivery::{ConsumeError, Consumed, Delivery, DeliveryState};
+pub use diagnosis::{Diagnosis, Finding, NotChecked, Reason, Unchecked};
 pub use endpoints::{Risk, has_certificate};
 pub use error::{
     AskError, FollowError, NameServerError, OffsetError, ReadError, SendError, TargetError,
@@ -131,6 +135,7 @@ pub use replication::Fence;
 pub use reset_count::ResetCounts;
 pub use retention::{RetentionSummary, needs_confirmation};
 pub use rmq_net::{ClientSecurity, Credentials};
+pub use rmq_protocol::body::GroupFacts;
 pub use rmq_protocol::order::{OrderBlocker, OrderPhase, OrderStatus, QueueCounts};
 pub use rmq_selector::{Selector, SelectorError};
 pub use roster::RosterChange;

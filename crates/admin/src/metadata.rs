@@ -187,6 +187,9 @@ impl AdminClient {
     ) -> Result<(), AskError> {
         // Brokers take attributes as changes: `+name` or `-name`.
         let set = after.attributes.iter();
+        // After a downgrade, a broker has the mode but refuses any request that names it.
+        let keeps_mode = before.is_some_and(|it| it.mode() == after.mode());
+        let set = set.filter(|(name, _)| !keeps_mode || *name != SubscriptionGroupConfig::MODE);
         let set = set.map(|(name, value)| (format!("+{name}"), value.clone()));
         let removed = (before.into_iter().flat_map(|it| it.attributes.keys()))
             .filter(|name| !after.attributes.contains_key(*name))
@@ -197,7 +200,14 @@ impl AdminClient {
         };
         let code = request_code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP;
         let put = Command::request(code).with_body(group.to_json());
-        self.tell(addr, put).await
+        let mut result = self.tell(addr, put).await;
+        if let Err(AskError::Refused { remark, .. }) = &mut result
+            && is_unknown_mode(remark)
+        {
+            "its version has no mode for a whole group; upgrade it, or use `mqadmin setConsumeMode` for each topic"
+                .clone_into(remark);
+        }
+        result
     }
 
     /// Makes a topic of the broker at `addr` exactly so (code 17).
@@ -208,6 +218,12 @@ impl AdminClient {
         let code = request_code::UPDATE_AND_CREATE_TOPIC;
         self.tell(addr, request(code, &header)).await
     }
+}
+
+/// Whether a refusal names the attribute of the mode as unknown, in Java's words or in those of an earlier release.
+fn is_unknown_mode(remark: &str) -> bool {
+    let cause = remark.split(';').next().unwrap_or_default();
+    cause.contains("unsupported") && cause.contains(SubscriptionGroupConfig::MODE)
 }
 
 /// Whether a broker creates the topic by itself, rather than for a user.
@@ -255,6 +271,16 @@ mod tests {
         assert_eq!(hash_topic("left", &all.topics["left"]).1, None);
         let shared = all.shared(&placed);
         assert_eq!(shared.topics.keys().collect::<Vec<_>>(), ["open"]);
+    }
+
+    #[test]
+    fn only_a_refusal_of_the_mode_itself_is_put_down_to_the_version() {
+        assert!(is_unknown_mode(
+            "unsupported attribute: +consume.mode; expected one of priority.factor"
+        ));
+        assert!(!is_unknown_mode(
+            "unsupported attribute: +x; expected one of consume.mode"
+        ));
     }
 
     #[test]

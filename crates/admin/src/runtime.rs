@@ -44,6 +44,10 @@ pub struct BrokerRuntime {
     pub log_end: Option<i64>,
     /// Whether its store refuses messages, because the volume is full or a write failed.
     pub store_closed: bool,
+    /// Whether it refuses writes for a standby's sake.
+    pub is_sealed: bool,
+    /// Its `storedStateBytesMax`, if that leaves next to no room.
+    pub reached_state_bound: Option<i64>,
     /// Why it cannot use its volume.
     pub storage_fault: Option<String>,
     /// Ranges of its log that are damaged now.
@@ -95,6 +99,21 @@ pub struct ReplicaLag {
     pub readable: bool,
 }
 
+/// About what one more topic with one consumer group takes.
+const STATE_ROOM_MIN: i64 = 48 << 10;
+
+impl BrokerRuntime {
+    /// What it means that it has reached its bound on stored state, as words that follow its name.
+    #[must_use]
+    pub fn state_warning(&self) -> Option<String> {
+        Some(format!(
+            "has reached storedStateBytesMax={}, so it refuses new topics, consumer groups and offsets; delete \
+             unused ones, or raise that limit or the brokers' memory",
+            self.reached_state_bound?
+        ))
+    }
+}
+
 impl From<&KvTable> for BrokerRuntime {
     fn from(keys: &KvTable) -> Self {
         let text = |key: &str| keys.table.get(key).map(String::as_str);
@@ -126,6 +145,9 @@ impl From<&KvTable> for BrokerRuntime {
             log_start: number("commitLogMinOffset"),
             log_end: number("commitLogMaxOffset"),
             store_closed: is("storeWritable", "false"),
+            is_sealed: is("sealed", "true"),
+            reached_state_bound: number("storedStateBytesMax")
+                .filter(|max| max.saturating_sub(count("storedStateBytes")) < STATE_ROOM_MIN),
             storage_fault: owned("storageFault"),
             damaged_ranges: count("damagedRanges"),
             damage_found: count("damageFound"),

@@ -168,6 +168,8 @@ words! {
         VolumeDeleted,
         /// Degraded: a disk is nearly full.
         DiskPressure,
+        /// Degraded: a master has reached `storedStateBytesMax`.
+        StoredStateFull,
         /// Degraded: a pod's node does not answer.
         NodeLost,
         /// Degraded: a pod runs and does not become ready.
@@ -226,7 +228,7 @@ words! {
         SecretUnavailable,
         /// Archived: every group uploads in time.
         UpToDate,
-        /// Archived: every group has stopped its writes and archived its end.
+        /// Archived: every group has stopped its writes and archived its end. Ready: a seal stops the sends.
         Sealed,
         /// Archived: some groups have stopped their writes.
         Sealing,
@@ -371,6 +373,7 @@ const READY: &[R] = &[
     R::AllComponentsReady,
     R::Provisioning,
     R::GroupNotWritable,
+    R::Sealed,
     R::ControllerQuorumLost,
     R::NameServersUnavailable,
     R::InvalidSpec,
@@ -448,6 +451,7 @@ const DEGRADED: &[R] = &[
     R::VolumeLost,
     R::VolumeDeleted,
     R::DiskPressure,
+    R::StoredStateFull,
     R::NodeLost,
     R::NotReady,
     R::DrainLate,

@@ -4,7 +4,7 @@
 //! `deletionPolicy: Delete`.
 
 use crate::defaults;
-use crate::duration::LongDurationText;
+use crate::duration::{DurationText, LongDurationText};
 use crate::quota::ConsumerGroupQuota;
 use crate::topic::{ManagedMode, ManagedSetting, ObjectDeletionPolicy, StoredStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -34,6 +34,11 @@ use serde::{Deserialize, Serialize};
         name = "Ready",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Ready")].status"#
+    ),
+    printcolumn(
+        name = "Consuming",
+        type_ = "string",
+        json_path = r#".status.conditions[?(@.type=="Consuming")].reason"#
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("has(self.spec.group) || self.metadata.name.size() <= 120")
@@ -68,6 +73,13 @@ pub struct ConsumerGroupSpec {
     /// Whether the messages of each queue are consumed in order.
     #[serde(default)]
     pub orderly: bool,
+    /// How Java push consumers with `setClientRebalance(false)` read all their topics. `Pull`: each
+    /// queue has one consumer. `Pop`: they share all queues. If omitted, the brokers' setting stays.
+    pub mode: Option<ConsumeMode>,
+    /// Waits before the retries of gRPC push consumers, such as `[10s, 1m, 10m]`, each from `10ms` to
+    /// `12h`. The last one repeats, and `[]` selects the default. If omitted, the brokers' setting stays.
+    #[schemars(length(max = 64))]
+    pub retry_delays: Option<Vec<DurationText>>,
     /// Maximum number of retries before a message moves to the dead-letter queue. -1 leaves the
     /// broker's value unchanged.
     #[serde(default = "defaults::retry_max_times")]
@@ -92,6 +104,15 @@ pub struct ConsumerGroupSpec {
     /// `AdoptOnly`: the difference is reported and the group is left unchanged.
     #[serde(default)]
     pub managed: ManagedMode,
+}
+
+/// How the consumers of a group share its queues.
+#[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub enum ConsumeMode {
+    /// Each queue has one consumer.
+    Pull,
+    /// Every consumer takes messages from every queue.
+    Pop,
 }
 
 /// How a consumer group reads lite topics.
@@ -172,7 +193,7 @@ pub struct ConsumerGroupStatus {
     pub pending_confirmations: Vec<crate::PendingConfirmation>,
     /// Rises when confirmed changes are complete, so that their tokens cannot be used again.
     pub confirmation_round: Option<i64>,
-    /// Standard Kubernetes conditions.
+    /// `Ready` says whether the brokers have this spec. `Consuming` says why the group is stuck, if it is.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -202,6 +202,13 @@ pub struct BrokerGroupStatus {
 }
 
 impl BrokerGroupStatus {
+    /// Whether the group accepts sends, or would without its seal.
+    #[must_use]
+    pub fn is_working(&self) -> bool {
+        let sealed = crate::ConditionReason::Sealed.as_str();
+        self.writable || self.conditions.iter().any(|it| it.reason == sealed)
+    }
+
     /// The pod that is master, or was last while nobody is.
     #[must_use]
     pub fn newest_master(&self) -> Option<&str> {

@@ -107,7 +107,8 @@ pub use cluster::{
 pub use condition::{ConditionReason, ConditionType, Phase};
 pub use confirmation::PendingConfirmation;
 pub use consumer_group::{
-    ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus, LiteMode, LiteSpec, TopicLag,
+    ConsumeMode, ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus, LiteMode, LiteSpec,
+    TopicLag,
 };
 pub use cpu::{CpuError, CpuQuantity};
 pub use duration::{DurationError, DurationText, LongDurationText};

@@ -38,7 +38,7 @@ const LAST_PART: i64 = 8;
 const DAY_SECONDS: i64 = 86_400;
 
 /// Name, condition, for how long, severity, and what it means.
-const ALERTS: [(&str, Condition, &str, &str, &str); 39] = [
+const ALERTS: [(&str, Condition, &str, &str, &str); 40] = [
     (
         "RocketMQPodDown",
         Pod("up", "== 0"),
@@ -131,6 +131,16 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 39] = [
         "15m",
         "warning",
         "the clock of {{ $labels.pod }} disagrees with those of the other servers",
+    ),
+    (
+        "RocketMQStoredStateFull",
+        While(
+            "max by (rocketmq_rs_group) (sum without (kind, user) (rocketmq_state_bytes{SELF,pool=\"stored\"}) / \
+             rocketmq_state_limit_bytes{SELF,pool=\"stored\"}) > 0.9",
+        ),
+        "5m",
+        "warning",
+        "a broker group is near storedStateBytesMax, at which it refuses new topics, consumer groups and offsets",
     ),
     (
         "RocketMQMemberSlow",

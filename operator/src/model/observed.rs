@@ -330,6 +330,8 @@ pub struct BrokerSeen {
     pub metadata: Option<BTreeMap<u64, Option<u64>>>,
     /// Topics of which a master holds messages beyond their read queues.
     pub hidden_topics: Vec<String>,
+    /// Set if it has reached its bound on stored state.
+    pub state_warning: Option<String>,
     /// Live keys that it refused, with the values.
     pub rejected: BTreeMap<String, String>,
     /// End of its log, bytes.

@@ -239,6 +239,7 @@ async fn broker(
         broker_id: number(&config, "brokerId").unwrap_or_default(),
         own_id: runtime.controller_id,
         store: crate::model::logs::of_runtime(&runtime),
+        state_warning: runtime.state_warning(),
         serving_set: runtime.serving_set.map(BTreeSet::from_iter),
         address: registered(&config),
         intended_address: ask.intended.clone(),

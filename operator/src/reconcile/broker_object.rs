@@ -9,6 +9,7 @@ use crate::live::masters::undrained;
 use crate::live::objects::ClusterHandle;
 use crate::model::{Change, Consent};
 use crate::runtime::context::Context;
+use crate::status::Truth;
 use crate::teams::AdmissionError;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
@@ -118,14 +119,35 @@ pub(crate) fn not_deleted(why: &str) -> (ConditionReason, String) {
     (ConditionReason::Unreachable, text)
 }
 
-/// The condition `Ready`; its time changes only with its status.
+/// The condition `Ready`.
 pub(crate) fn ready(
     old: &[Condition],
     generation: Option<i64>,
     (status, reason, message): (bool, ConditionReason, String),
 ) -> Condition {
-    let type_ = ConditionType::Ready.to_string();
-    let status = if status { "True" } else { "False" }.to_owned();
+    let message = message.chars().take(1024).collect();
+    let kind = ConditionType::Ready.as_str();
+    condition(
+        old,
+        generation,
+        kind,
+        Truth::of(status),
+        reason.as_str(),
+        message,
+    )
+}
+
+/// A condition whose time changes only with its status.
+pub(crate) fn condition(
+    old: &[Condition],
+    generation: Option<i64>,
+    kind: &str,
+    truth: Truth,
+    reason: &str,
+    message: String,
+) -> Condition {
+    let type_ = kind.to_owned();
+    let status = truth.as_str().to_owned();
     let before = old
         .iter()
         .find(|condition| condition.type_ == type_ && condition.status == status);
@@ -135,9 +157,9 @@ pub(crate) fn ready(
             || Time(Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default()),
             |condition| condition.last_transition_time.clone(),
         ),
-        message: message.chars().take(1024).collect(),
+        message,
         observed_generation: generation,
-        reason: reason.to_string(),
+        reason: reason.to_owned(),
         status,
         type_,
     }

@@ -1,18 +1,23 @@
-//! `ConsumerGroup`: made and kept as it is written on every broker group, with its lag.
+//! `ConsumerGroup`: made and kept as it is written on every broker group, with its lag and its diagnosis.
 //!
 //! **Invariant:** offsets are never touched; they go only with `deletionPolicy: Delete`. Lag is
-//! rounded and told at a pace, so that the status of a group that consumes is not written all the time.
+//! rounded and told at a pace, so that the status of a group that consumes is not written all the time. What its
+//! consumers do never affects `Ready`.
 
 use super::broker_object;
 use super::lifecycle::{BrokerResource, Report, Target};
 use crate::model::Consent;
 use crate::model::consent::Progress;
-use crate::model::units::rounded;
+use crate::model::units::{rounded, shortened};
+use crate::resources::brokers::Brokers as _;
 use crate::resources::consumer_group::{self, Placed, dead_letters};
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
 use crate::resources::retention;
 use crate::runtime::context::{Context, ReconcileError};
-use rmq_admin::{AdminClient, BrokerProgress, Scope};
+use crate::status::Truth;
+use itertools::Itertools as _;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use rmq_admin::{AdminClient, BrokerProgress, Diagnosis, NotChecked, Scope};
 use rmq_operator_api::{
     ConsumerGroup, ConsumerGroupStatus, ManagedMode, ManagedSetting, StoredStatus, TopicLag,
 };
@@ -21,6 +26,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Most topics that a status names.
 const TOPICS_MAX: usize = 10;
+/// The condition that holds the diagnosis. Helm, Flux and Argo CD do not read it.
+const CONSUMING: &str = "Consuming";
+const DIAGNOSIS_CHARS_MAX: usize = 4096;
 
 /// What was seen of a group beside its settings.
 #[derive(Debug, Default)]
@@ -32,6 +40,8 @@ pub(crate) struct Use {
     /// Whether a broker group did not report, so that any sum would be too small.
     partial: bool,
     dead_letters: Option<StoredStatus>,
+    /// `None` if no broker was asked.
+    diagnosis: Option<Diagnosis>,
 }
 
 impl Use {
@@ -100,6 +110,7 @@ impl BrokerResource for ConsumerGroup {
             seen.dead_letters = retention::stored(&target.admin, &holders, &topic).await;
         }
         seen.partial |= !outcome.failed.is_empty();
+        seen.diagnosis = Some(Box::pin(diagnose(target, name)).await);
         Ok((outcome, seen))
     }
 
@@ -137,6 +148,22 @@ impl BrokerResource for ConsumerGroup {
             (ManagedSetting::Lite, manages && self.spec.lite.is_some()),
         ];
         let progress = Progress::finished_if(report.outcome.is_applied());
+        let mut conditions = broker_object::conditions(report.ready);
+        // A diagnosis can change with the traffic, so it is written at the pace of the figures.
+        let mut with_old_diagnosis = conditions.clone();
+        with_old_diagnosis.extend(
+            old.conditions
+                .iter()
+                .find(|it| it.type_ == CONSUMING)
+                .cloned(),
+        );
+        if let Some(diagnosis) = &seen.diagnosis {
+            conditions.push(consuming(
+                &old.conditions,
+                self.metadata.generation,
+                diagnosis,
+            ));
+        }
         let status = ConsumerGroupStatus {
             confirmation_round: Consent::of_group(self).next_round(progress),
             managed_settings: report.outcome.managed(&old.managed_settings, &set),
@@ -155,9 +182,10 @@ impl BrokerResource for ConsumerGroup {
             summary: report.outcome.summary(),
             applied: report.outcome.applied,
             pending_confirmations: report.outcome.confirmations,
-            conditions: broker_object::conditions(report.ready),
+            conditions,
         };
         let besides_figures = ConsumerGroupStatus {
+            conditions: with_old_diagnosis,
             members: old.members,
             lag: old.lag,
             topics: old.topics.clone(),
@@ -173,6 +201,46 @@ impl BrokerResource for ConsumerGroup {
                 .await?;
         }
         Ok(())
+    }
+}
+
+/// Asks all masters at once, so that the timeouts of silent ones do not add up.
+async fn diagnose(target: &Target<'_>, name: &GroupName) -> Diagnosis {
+    let masters = target
+        .masters()
+        .into_iter()
+        .chain(target.draining_masters());
+    let requests = masters.map(|master| async move {
+        let reported = match &master.address {
+            Ok(address) => target.admin.group_facts_at(address, name).await,
+            Err(_) => Err(NotChecked::Unreachable),
+        };
+        (master.broker, reported)
+    });
+    Diagnosis::of(
+        &futures::future::join_all(requests)
+            .await
+            .into_iter()
+            .collect(),
+    )
+}
+
+/// The reason is the most serious cause. The message has all of them, with their remedies.
+fn consuming(old: &[Condition], generation: Option<i64>, diagnosis: &Diagnosis) -> Condition {
+    let findings = diagnosis.findings.iter().map(ToString::to_string);
+    let unchecked = diagnosis.unchecked.iter().map(ToString::to_string);
+    let lines = shortened(&findings.chain(unchecked).join("\n"), DIAGNOSIS_CHARS_MAX);
+    let condition = |truth, reason, message| {
+        broker_object::condition(old, generation, CONSUMING, truth, reason, message)
+    };
+    match diagnosis.findings.first() {
+        Some(worst) => condition(Truth::False, worst.reason.name(), lines),
+        None if diagnosis.unchecked.is_empty() => condition(
+            Truth::True,
+            "Healthy",
+            "nothing holds the group back".to_owned(),
+        ),
+        None => condition(Truth::Unknown, "NotChecked", lines),
     }
 }
 

@@ -7,8 +7,10 @@ use super::outcome::Outcome;
 use super::quota::QuotaWish;
 use super::retention::{Applied, RetentionWish};
 use super::{copied, lite};
-use rmq_admin::AskError;
-use rmq_operator_api::{ConsumerGroup, ManagedMode};
+use kube::ResourceExt as _;
+use rmq_admin::{AskError, GroupChange, GroupMode, RetryDelays};
+use rmq_operator_api::keys::ANNOTATION_COPIED_ON;
+use rmq_operator_api::{ConsumeMode, ConsumerGroup, ManagedMode};
 use rmq_protocol::body::SubscriptionGroupConfig;
 use rmq_types::{TopicName, system};
 
@@ -26,6 +28,7 @@ pub async fn apply(group: &ConsumerGroup, brokers: &dyn Brokers) -> Result<Place
     let quota = QuotaWish::of_group(group)?;
     let dead_letters = dead_letters(group)?;
     lite::check_binding(group)?;
+    let consumption = consumption(group)?;
     let admin = brokers.admin();
     let mut placed = Placed::default();
     for master in brokers.masters() {
@@ -60,7 +63,65 @@ pub async fn apply(group: &ConsumerGroup, brokers: &dyn Brokers) -> Result<Place
         }
         placed.outcome.record(broker, applied);
     }
+    if group.spec.managed == ManagedMode::Full && consumption != GroupChange::default() {
+        for master in brokers.draining_masters() {
+            if let Ok(address) = &master.address
+                && let Err(error) =
+                    Box::pin(at_draining(group, &consumption, brokers, address)).await
+            {
+                placed
+                    .outcome
+                    .pending
+                    .push(format!("{}: {error}", master.broker));
+            }
+        }
+    }
     Ok(placed)
+}
+
+/// The mode and the retry schedule that the spec sets. The error says what is wrong with them.
+pub fn consumption(group: &ConsumerGroup) -> Result<GroupChange, String> {
+    let delays = group.spec.retry_delays.as_ref().map(|delays| {
+        RetryDelays::new(
+            delays
+                .iter()
+                .map(|it| it.get().as_millis() as i64)
+                .collect(),
+        )
+    });
+    Ok(GroupChange {
+        retry_delays: delays
+            .transpose()
+            .map_err(|error| format!("retryDelays: {error}"))?,
+        mode: group.spec.mode.map(|mode| match mode {
+            ConsumeMode::Pull => GroupMode::Pull,
+            ConsumeMode::Pop => GroupMode::Pop,
+        }),
+        ..GroupChange::default()
+    })
+}
+
+/// Clients ask any one broker how to consume, so one that is being removed must not contradict the others.
+async fn at_draining(
+    group: &ConsumerGroup,
+    consumption: &GroupChange,
+    brokers: &dyn Brokers,
+    address: &str,
+) -> Result<(), AskError> {
+    let admin = brokers.admin();
+    let tables = brokers.group_tables();
+    if let Some(has) = tables
+        .current_group(admin, address, group.group_name())
+        .await?
+    {
+        let wanted = consumption.apply(has.clone());
+        if wanted != has {
+            admin
+                .change_group_config(address, Some(&has), &wanted)
+                .await?;
+        }
+    }
+    Ok(())
 }
 
 async fn ensure_copy_exists(
@@ -122,7 +183,14 @@ async fn at_broker(
 
 /// Whether a broker has the group as it is written; none when it is to be sent there.
 fn settled(group: &ConsumerGroup, has: Option<&SubscriptionGroupConfig>) -> Option<bool> {
-    let same = *has? == wanted(group, has);
+    let mut wanted = wanted(group, has);
+    let has = has?;
+    // A copy of a Java cluster has its modes by topic, from which `migrate manifests` took that of the spec.
+    let is_copy = group.annotations().contains_key(ANNOTATION_COPIED_ON);
+    if is_copy && group.spec.managed == ManagedMode::AdoptOnly && has.mode().is_none() {
+        GroupMode::Default.apply(&mut wanted);
+    }
+    let same = *has == wanted;
     (same || group.spec.managed == ManagedMode::AdoptOnly).then_some(same)
 }
 
@@ -140,7 +208,8 @@ fn wanted(group: &ConsumerGroup, has: Option<&SubscriptionGroupConfig>) -> Subsc
     }
     wanted.retry_queue_nums = spec.retry_queues;
     lite::bind(group, &mut wanted);
-    wanted
+    // `apply` has refused a spec for which this fails.
+    consumption(group).unwrap_or_default().apply(wanted)
 }
 
 #[cfg(test)]
@@ -164,6 +233,35 @@ mod tests {
         assert_eq!(settled(&ours, Some(&other)), None);
         assert_eq!(settled(&theirs, Some(&other)), Some(false));
         assert_eq!((settled(&ours, None), settled(&theirs, None)), (None, None));
+    }
+
+    #[test]
+    fn a_mode_and_a_schedule_are_set_and_stay_when_they_are_omitted() {
+        let of = |spec| ConsumerGroup::new("g", serde_json::from_value(spec).unwrap());
+        let stated = of(json!({"cluster": "c", "mode": "Pop", "retryDelays": ["10s", "1m"]}));
+        let has = wanted(&stated, None);
+        assert_eq!(GroupMode::of(&has), GroupMode::Pop);
+        assert_eq!(RetryDelays::of(&has).to_string(), "10s,1m");
+        assert_eq!(wanted(&of(json!({"cluster": "c"})), Some(&has)), has);
+        let emptied = of(json!({"cluster": "c", "retryDelays": []}));
+        assert!(RetryDelays::of(&wanted(&emptied, Some(&has))).is_default());
+        let too_long = of(json!({"cluster": "c", "retryDelays": ["13h"]}));
+        assert!(consumption(&too_long).unwrap_err().contains("12h"));
+    }
+
+    #[test]
+    fn a_migrated_group_matches_its_printed_mode_and_gets_it_once_it_is_managed() {
+        let spec =
+            json!({"cluster": "c", "mode": "Pop", "broadcast": true, "managed": "AdoptOnly"});
+        let mut group = ConsumerGroup::new("g", serde_json::from_value(spec).unwrap());
+        let copy = SubscriptionGroupConfig::named("g");
+        assert_eq!(settled(&group, Some(&copy)), Some(false));
+        group
+            .annotations_mut()
+            .insert(ANNOTATION_COPIED_ON.into(), "a".into());
+        assert_eq!(settled(&group, Some(&copy)), Some(true));
+        group.spec.managed = ManagedMode::Full;
+        assert_eq!(settled(&group, Some(&copy)), None);
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod brokers;
 mod claim_settings;
 mod confirmations;
 mod console;
+mod consuming;
 mod dashboard;
 mod deletions;
 mod disks;

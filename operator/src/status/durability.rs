@@ -168,7 +168,7 @@ pub(super) fn pace_log_ends(
             log.end = before.and_then(|before| before.log.as_ref()?.end);
         }
     }
-    let interval = if fresh.writable {
+    let interval = if fresh.is_working() {
         LOG_ENDS_MILLIS
     } else {
         LOG_ENDS_UNWRITABLE_MILLIS

@@ -7,7 +7,7 @@
 use super::conditions::{Conditions, Truth, find};
 use super::health::{missing_on, name_server_name};
 use super::history::{EVICTION, history};
-use super::replication::{dead_address, is_writable, lacking, read_routing, said};
+use super::replication::{dead_address, is_sealed, is_writable, lacking, read_routing, said};
 use super::{Facts, durability, view};
 use crate::model::units::{rounded_bytes, rounded_millis, shortened, sized, time};
 use crate::model::{
@@ -139,6 +139,9 @@ fn successor(facts: &Facts<'_>, index: i32) -> Option<String> {
 pub(crate) fn unwritable(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
     if let (None, Some(waiting)) = (seen.master(), durability::waiting(facts, index, seen)) {
         return format!("it has no master: {waiting}");
+    }
+    if is_sealed(facts, index, seen) {
+        return "it is sealed; unless a standby was promoted, run `kubectl rmq unseal`".to_owned();
     }
     let why = obstacle(facts, index, seen);
     if lost_master(seen) {
@@ -543,6 +546,8 @@ fn conditions(
             R::AllComponentsReady,
             "all members are running".to_owned(),
         )
+    } else if is_sealed(facts, index, seen) {
+        (Truth::False, R::Sealed, unwritable(facts, index, seen))
     } else if seen.follows() {
         (Truth::False, R::Migrating, unwritable(facts, index, seen))
     } else if seen.has_served() {

@@ -3,7 +3,7 @@
 //! **Invariant:** each function sets one condition, whatever is there.
 
 use super::conditions::{Conditions, Truth, find};
-use super::replication::{dead_address, failing_over, switching_over};
+use super::replication::{dead_address, failing_over, is_sealed, switching_over};
 use super::{Facts, migration, view};
 use crate::model::{
     Answer, DISK_FULL_PERMILLE, GroupSeen, ObjectsState, PodSeen, SetSeen, StuckReason,
@@ -86,7 +86,7 @@ fn not_ready(facts: &Facts<'_>) -> Option<(R, String)> {
     match problem {
         Problem::NoNameServer if is_new => Some((R::Provisioning, message)),
         Problem::Unwritable(group) => Some(match why_unwritable(facts, &group.name) {
-            Some(why) => (reason, format!("{message}: {why}")),
+            Some((reason, why)) => (reason, format!("{message}: {why}")),
             None => (R::Provisioning, format!("{} is being created", group.name)),
         }),
         Problem::StalledMaster(..) => Some((reason, message)),
@@ -97,10 +97,15 @@ fn not_ready(facts: &Facts<'_>) -> Option<(R, String)> {
 }
 
 /// None for a group that has never accepted sends.
-fn why_unwritable(facts: &Facts<'_>, name: &str) -> Option<String> {
+fn why_unwritable(facts: &Facts<'_>, name: &str) -> Option<(R, String)> {
     let mut groups = facts.observed.groups.iter();
     let (index, seen) = groups.find(|(_, seen)| seen.broker_name == name && seen.has_served())?;
-    Some(super::group::unwritable(facts, *index, seen))
+    let reason = if is_sealed(facts, *index, seen) {
+        R::Sealed
+    } else {
+        R::GroupNotWritable
+    };
+    Some((reason, super::group::unwritable(facts, *index, seen)))
 }
 
 /// The pods that are not ready or do not exist, although clients may not notice yet.
@@ -401,15 +406,8 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             &format!("pod {} is not running", halted.name),
         );
     }
-    for group in facts.observed.groups.values() {
-        let full = group
-            .known_brokers()
-            .find(|(_, broker)| broker.disk_used_permille >= DISK_FULL_PERMILLE);
-        if let Some((ordinal, broker)) = full {
-            let (reason, message) =
-                super::durability::disk_pressure(group, ordinal, broker.disk_used_permille);
-            return set(Truth::True, reason, &message);
-        }
+    if let Some((reason, message)) = full_volume(facts).or_else(|| full_state(facts)) {
+        return set(Truth::True, reason, &message);
     }
     let late = facts.plan.waits.iter().find(|wait| {
         wait.kind == WaitKind::Drain && wait.deadline.is_some_and(|at| at <= facts.now)
@@ -421,6 +419,29 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         return set(Truth::True, R::VolumeNotDrained, &message);
     }
     set(Truth::False, R::AllHealthy, "no faults detected");
+}
+
+fn full_volume(facts: &Facts<'_>) -> Option<(R, String)> {
+    facts.observed.groups.values().find_map(|group| {
+        let mut brokers = group.known_brokers();
+        let (ordinal, broker) =
+            brokers.find(|(_, it)| it.disk_used_permille >= DISK_FULL_PERMILLE)?;
+        Some(super::durability::disk_pressure(
+            group,
+            ordinal,
+            broker.disk_used_permille,
+        ))
+    })
+}
+
+fn full_state(facts: &Facts<'_>) -> Option<(R, String)> {
+    facts.observed.groups.values().find_map(|group| {
+        let warning = group.broker(group.master()?)?.state_warning.as_ref()?;
+        Some((
+            R::StoredStateFull,
+            format!("{} {warning}", group.broker_name),
+        ))
+    })
 }
 
 /// The names come last, because a long message is truncated.

@@ -11,9 +11,14 @@ use rmq_admin::ReplicaLag;
 use rmq_operator_api::{
     ConditionReason as R, ConditionType as T, ReadCandidate, ReadMode, ReadRouting,
 };
+use rmq_protocol::body::SealState;
 
 /// Whether clients can send to a group: its master takes sends, and enough members have everything.
 pub(super) fn is_writable(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> bool {
+    works(facts, index, group) && !is_sealed(facts, index, group)
+}
+
+fn works(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> bool {
     group.is_writable() && lacking(facts, index, group).is_none() && !misleads_clients(group)
 }
 
@@ -33,6 +38,14 @@ pub(super) fn dead_address(group: &GroupSeen) -> Option<String> {
         "pod {} advertises an address that no Service has, and must restart",
         group.pod(master)?.name
     ))
+}
+
+/// Whether a seal is all that keeps a group from accepting sends. The plan treats such a group like any other.
+pub(super) fn is_sealed(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> bool {
+    let mut archives = facts.observed.archive.uploads.groups.iter();
+    let archive = archives.find(|it| it.name == group.broker_name);
+    let seal = archive.and_then(|it| Some(it.status()?.seal));
+    seal.is_some_and(|it| it != SealState::Open) && works(facts, index, group)
 }
 
 /// Members in sync and how many there should be, when there are fewer.

@@ -201,3 +201,22 @@ async fn a_message_returned_in_a_namespace_is_stored_with_the_origin_that_was_ch
     let text = String::from_utf8_lossy(&stored.body);
     assert_eq!(text.matches("RETRY_TOPIC\u{1}dev%T").count(), 2, "{text}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_may_subscribe_to_its_pop_retries_on_a_broker_without_their_topic() {
+    let broker = Secured::start("").await;
+    let app = broker.user("app", &["Topic:far=Sub", "Group:G=Sub"]).await;
+    let beat = |retries| {
+        let body = crate::tests::fixture::heartbeat("c", "G", &["far", retries]);
+        Command::request(code::HEART_BEAT).with_body(body.to_json())
+    };
+    ok(broker.call_as(&app, beat("%RETRY%G_far")).await);
+    refused(&broker.call_as(&app, beat("%RETRY%G_x")).await, 16, "G_x");
+    broker.group("G_far").await;
+    broker.topic("%RETRY%G_far", 1).await;
+    refused(
+        &broker.call_as(&app, beat("%RETRY%G_far")).await,
+        16,
+        "G_far",
+    );
+}

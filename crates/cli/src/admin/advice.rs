@@ -138,7 +138,7 @@ impl Advice for ReadError {
             Self::Id { .. } => with(
                 self,
                 "use the ID that the broker assigned (`offsetId` in `rocketmq admin send -o \
-                 json`); to search by the producer's ID, use --unique-id",
+                 json`); to search by a unique ID, use --unique-id",
             ),
             Self::SeveralBrokers { .. } => with(self, "choose one with --broker"),
             Self::NoQueue { .. } | Self::NoMessage { .. } => self.to_string(),

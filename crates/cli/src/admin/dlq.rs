@@ -41,7 +41,7 @@ pub(super) struct ResendArgs {
     /// Name of the consumer group
     #[arg(value_name = "GROUP")]
     group: GroupName,
-    /// Offset ID of a dead letter, as shown by `dlq list`, or its producer's ID; may be repeated
+    /// Offset ID of a dead letter, as shown by `dlq list`, or its unique ID; may be repeated
     #[arg(long, value_name = "ID", conflicts_with_all = ["all", "search", "topic", "min_attempts"])]
     id: Vec<String>,
     /// Resend every dead letter that the other options select

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use clap::Subcommand;
-use rmq_admin::{AdminClient, Answers, GroupChange, GroupOutcome, Groups, Scope};
+use rmq_admin::{
+    AdminClient, Answers, GroupChange, GroupMode, GroupOutcome, Groups, RetryDelays, Scope,
+};
 use rmq_protocol::{body::SubscriptionGroupConfig, lite::Binding};
 use rmq_types::{GroupName, TopicName, system};
 use serde::Serialize;
@@ -48,6 +50,14 @@ pub(super) struct CreateArgs {
     group: GroupName,
     #[command(flatten)]
     scope: ScopeArgs,
+    /// Whether Java push consumers with setClientRebalance(false) pull or pop, on all their topics;
+    /// `default` removes the setting
+    #[arg(long, value_name = "pull|pop|default")]
+    mode: Option<GroupMode>,
+    /// Waits before the retries of gRPC push consumers, such as 10s,1m,10m; the last one repeats, and
+    /// `default` removes the setting
+    #[arg(long, value_name = "DURATIONS")]
+    retry_delays: Option<RetryDelays>,
     /// Maximum retries before a message goes to the dead-letter topic [default: 16]
     #[arg(long, value_name = "N")]
     retries: Option<u32>,
@@ -113,6 +123,8 @@ struct GroupView {
     ordered: bool,
     retries: i32,
     retry_queues: i32,
+    mode: GroupMode,
+    retry_delays: RetryDelays,
     #[serde(skip_serializing_if = "Option::is_none")]
     lite: Option<LiteView>,
 }
@@ -171,6 +183,8 @@ fn list_view(answers: &Answers<Groups>, all: bool) -> ListView {
             ordered: config.consume_message_orderly,
             retries: config.retry_max_times,
             retry_queues: config.retry_queue_nums,
+            mode: GroupMode::of(config),
+            retry_delays: RetryDelays::of(config),
             lite: Binding::of(&config.attributes).map(|it| LiteView {
                 parent: it.parent.to_owned(),
                 exclusive: it.exclusive,
@@ -200,6 +214,8 @@ fn list_text(view: &ListView) -> String {
         .column("ORDERED", |it| yes(it.ordered))
         .column("RETRIES", |it| it.retries)
         .column("RETRY QUEUES", |it| it.retry_queues)
+        .column("MODE", |it| it.mode)
+        .column("RETRY DELAYS", |it| &it.retry_delays)
         .render();
     if view.groups.iter().all(|group| group.lite.is_none()) {
         return groups;
@@ -227,6 +243,8 @@ async fn create(admin: &AdminClient, args: &CreateArgs, out: Output) -> anyhow::
         ordered: args.ordered,
         retry_max: args.retries,
         retry_queues: args.retry_queues,
+        retry_delays: args.retry_delays.clone(),
+        mode: args.mode,
         lite: args.lite.change(admin, &args.group, &scope).await?,
     };
     let answers = admin
@@ -295,6 +313,8 @@ mod tests {
             ordered,
             retries: 16,
             retry_queues: 1,
+            mode: GroupMode::Pop,
+            retry_delays: "10s,1m".parse().unwrap(),
             lite: None,
         };
         let view = ListView {

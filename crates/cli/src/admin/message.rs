@@ -51,14 +51,14 @@ pub(super) struct MessageArgs {
     /// Name of the broker; needed if several brokers have the queue
     #[arg(short = 'b', long, value_name = "NAME", requires = "by_queue")]
     broker: Option<String>,
-    /// Message ID that the broker or the producer assigned; without --topic, a producer's ID is
+    /// Offset ID (offsetMsgId) or unique ID (msgId); without --topic, a unique ID is
     /// looked up in every topic
     #[arg(long, value_name = "ID")]
     id: Option<String>,
     /// Message key, also of timers and open transactions; shows the newest 64 matches from each broker, or more with --max
     #[arg(short = 'k', long, value_name = "KEY")]
     key: Option<String>,
-    /// Message ID that the producer assigned (UNIQ_KEY)
+    /// Unique ID, which the producer assigned (msgId, UNIQ_KEY)
     #[arg(long, value_name = "ID")]
     unique_id: Option<String>,
     /// Hand the message to a running push consumer of this group and show its result

@@ -163,7 +163,7 @@ pub(super) async fn by_id(
     }
     if page.found.is_empty() {
         require_no_gaps(&page.coverage.gaps)?;
-        anyhow::bail!("no broker has a message with the offset ID or the producer's ID {id:?}");
+        anyhow::bail!("no broker has a message with the offset ID or the unique ID {id:?}");
     }
     Ok(page.found)
 }

@@ -344,11 +344,16 @@ fn warnings(survey: &Survey) -> Vec<String> {
     let notes = groups.flat_map(|group| members::notes(&group.broker, &status_of(group)));
     let absent = cluster.groups.iter().flat_map(absent_members);
     let users = super::access::copies::warnings(survey);
+    let bounds = survey.groups.iter().filter_map(|group| {
+        let warning = group.master_runtime()?.state_warning()?;
+        Some(format!("{} {warning}", group.broker))
+    });
     outage
         .into_iter()
         .chain(notes)
         .chain(absent)
         .chain(users)
+        .chain(bounds)
         .chain(survey.hidden_messages())
         .chain(survey.clock_warnings())
         .collect()

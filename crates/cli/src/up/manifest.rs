@@ -6,6 +6,7 @@ use super::keys;
 use crate::say::say;
 use anyhow::Context as _;
 use kube::ResourceExt as _;
+use rmq_operator::resources::consumer_group::consumption;
 use rmq_operator::resources::lite::{check_binding, lite_topic_expiry};
 use rmq_operator::spec::config_files;
 use rmq_operator::teams::grants::{grant_of, warning};
@@ -190,7 +191,7 @@ fn objects(manifest: Manifest, problems: &mut Vec<String>) -> (Objects, Vec<Stri
         match GroupName::parse(group.group_name()) {
             _ if group.spec.cluster != own => left_out.push(title),
             Err(error) => problems.push(format!("{title}: {error}")),
-            Ok(_) if let Err(problem) = check_binding(&group) => {
+            Ok(_) if let Err(problem) = check_binding(&group).and(consumption(&group)) => {
                 problems.push(format!("{title}: {problem}"));
             }
             Ok(_) => objects.consumer_groups.push(group),

@@ -351,6 +351,11 @@ mod tests {
             }
         }
         assert!(texts.contains("Overview"));
+        texts.extend(
+            rmq_admin::Reason::ALL
+                .iter()
+                .flat_map(|it| [it.title(), it.remedy()]),
+        );
         texts.retain(|text| !templates.chinese.contains_key(*text));
         assert!(texts.is_empty(), "missing in web/locales/zh: {texts:#?}");
     }

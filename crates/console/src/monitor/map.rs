@@ -51,6 +51,9 @@ struct BrokerGroup {
     missing: bool,
     epoch: Option<i32>,
     writable: Option<bool>,
+    sealed: bool,
+    /// The master's `storedStateBytesMax`, if it has reached that.
+    reached_state_bound: Option<i64>,
     /// Which readers the master sends to replicas.
     read_routing: Option<String>,
     /// The consumer groups that it has sent there, with the reason.
@@ -175,6 +178,8 @@ impl BrokerGroup {
             missing: view.is_missing(),
             epoch: decided.map(|decided| decided.master_epoch).or(group.epoch),
             writable: view.writable,
+            sealed: group.is_sealed,
+            reached_state_bound: master.and_then(|it| it.reached_state_bound),
             read_routing: master.and_then(|it| it.read_routing.clone()),
             read_choices: master
                 .map(|it| it.read_choices.clone())

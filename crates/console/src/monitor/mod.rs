@@ -173,7 +173,10 @@ impl Monitor {
             let survey = admin
                 .survey_with(cluster.as_ref(), controllers, &expected)
                 .await;
-            let value = survey.map_err(Error::from).map(|survey| {
+            let value = survey.map_err(Error::from).map(|mut survey| {
+                for group in &mut survey.groups {
+                    group.is_sealed = group.master_runtime().is_some_and(|it| it.is_sealed);
+                }
                 let is_remembered = survey.name_servers.iter().any(|it| it.keeps_roster);
                 for group in survey
                     .groups

@@ -15,7 +15,11 @@ pub(super) struct Differences(Vec<Value>);
 
 impl Differences {
     /// Notes a setting, and returns the wanted value if it differs from the current one.
-    pub(super) fn compare<T: Copy + PartialEq + Serialize>(
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "most values are numbers and flags"
+    )]
+    pub(super) fn compare<T: PartialEq + Serialize>(
         &mut self,
         setting: &str,
         from: T,

@@ -1,4 +1,4 @@
-//! One consumer group: its backlog, its clients, and which client holds which queue.
+//! One consumer group: its backlog, why it is stuck, its clients, and which client holds which queue.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -190,7 +190,12 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         .and_then(|inventory| inventory.groups.get(name));
     let pops = row.is_some_and(|row| row.pops)
         || how.is_some_and(|how| how.consume_type == ConsumeType::ConsumePop);
-    let clients = group.clients(&cx, pops).await;
+    let diagnosis = Box::pin(cx.admin().diagnose(&group.name, &group.brokers));
+    let (clients, diagnosis) = tokio::join!(group.clients(&cx, pops), diagnosis);
+    let titles = diagnosis
+        .findings
+        .iter()
+        .map(|it| (it.reason.name(), it.reason.title()));
     let lite_parent = lite::parent_of(&cx, &group).await;
     let subscriptions = how
         .into_iter()
@@ -211,6 +216,9 @@ pub(super) async fn show(cx: Context) -> Result<View> {
         "rate": group.brokers.successes().map(|(_, broker)| broker.rate).sum::<f64>(),
         "subscriptions": subscriptions.collect::<Vec<_>>(),
         "conflicts": group.history.conflicts.iter().map(|it| json!({ "clients": it.clients, "subscriptions": it.subscriptions.to_string() })).collect::<Vec<_>>(),
+        "diagnosis": diagnosis,
+        "titles": titles.collect::<BTreeMap<_, _>>(),
+        "unchecked": diagnosis.unchecked.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "queueCount": group.queues().count(),
         "queues": queue_rows(&group, &clients),
         "clients": clients,

@@ -1,6 +1,6 @@
 //! Creating, editing and deleting a consumer group.
 
-use rmq_admin::{GroupChange, Remains};
+use rmq_admin::{GroupChange, GroupMode, Remains, RetryDelays};
 use rmq_protocol::body::SubscriptionGroupConfig;
 use rmq_types::GroupName;
 use serde_json::{Value, json};
@@ -66,6 +66,8 @@ fn settings(config: &SubscriptionGroupConfig) -> Value {
         "broadcast": config.consume_broadcast_enable,
         "orderly": config.consume_message_orderly,
         "retryMaxTimes": config.retry_max_times,
+        "retryDelays": RetryDelays::of(config),
+        "mode": GroupMode::of(config),
         "lite": binding(config),
     })
 }
@@ -97,9 +99,29 @@ fn wanted_change(
             .transpose()
             .map_err(|_| Error::invalid("retryMaxTimes must not be negative"))?,
         retry_queues: None,
+        retry_delays: wanted_delays(cx, current, &mut changes)?,
+        mode: changes.compare("mode", GroupMode::of(current), cx.parse("mode")?),
         lite: wanted_binding(cx, current, &mut changes)?,
     };
     Ok((change, changes))
+}
+
+fn wanted_delays(
+    cx: &Context,
+    current: &SubscriptionGroupConfig,
+    changes: &mut Differences,
+) -> Result<Option<RetryDelays>> {
+    let delays = RetryDelays::of(current);
+    // A JSON array arrives as several values.
+    let text = cx.params("retryDelays").collect::<Vec<_>>().join(",");
+    // The form repeats what the group has, and another tool may have set delays that are refused here.
+    if text.is_empty() || text == delays.to_string() {
+        return Ok(None);
+    }
+    let wanted = text
+        .parse()
+        .map_err(|error| Error::invalid(format!("invalid retryDelays: {error}")))?;
+    Ok(changes.compare("retryDelays", delays, Some(wanted)))
 }
 
 fn put(cx: Context, plan: Plan, name: GroupName, change: GroupChange) -> Plan {
@@ -107,6 +129,8 @@ fn put(cx: Context, plan: Plan, name: GroupName, change: GroupChange) -> Plan {
         .optional("--enabled", change.consume_enable)
         .optional("--broadcast", change.broadcast_enable)
         .optional("--ordered", change.ordered)
+        .optional("--mode", change.mode)
+        .optional("--retry-delays", change.retry_delays.as_ref())
         .optional("--retries", change.retry_max);
     let command = binding_options(command, &change.lite);
     plan.command(command).apply(async move {

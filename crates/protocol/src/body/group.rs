@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DataVersion, json_body, json_file};
+use super::{DataVersion, MessageRequestMode, json_body, json_file};
 use crate::json::de::java_enum;
 
 java_enum! {
@@ -78,6 +78,15 @@ impl Default for SubscriptionGroupConfig {
 }
 
 impl SubscriptionGroupConfig {
+    /// The attribute that holds [`Self::mode`]. Java's brokers do not have it.
+    pub const MODE: &str = "consume.mode";
+
+    /// Whether the group pulls or pops, on all its topics; `None` if that is left to each topic.
+    #[must_use]
+    pub fn mode(&self) -> Option<MessageRequestMode> {
+        MessageRequestMode::from_text(self.attributes.get(Self::MODE)?)
+    }
+
     /// A group of that name with Java's defaults.
     #[must_use]
     pub fn named(group: impl Into<String>) -> Self {

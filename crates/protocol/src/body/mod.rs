@@ -13,6 +13,7 @@ mod auth;
 mod connection;
 mod delivery;
 mod group;
+mod group_facts;
 mod heartbeat;
 mod holdings;
 mod inspect;
@@ -89,6 +90,9 @@ pub use group::{
     CustomizedRetryPolicy, ExponentialRetryPolicy, GroupConfigList, GroupForbidden,
     GroupRetryPolicy, GroupRetryPolicyType, SimpleSubscription, SubscriptionGroupConfig,
     SubscriptionGroupWrapper,
+};
+pub use group_facts::{
+    Denials, GroupFacts, QueueFacts, Setback, SetbackKind, SharedId, TopicFacts,
 };
 pub use heartbeat::{
     CheckClientRequest, ConsumeFromWhere, ConsumeType, ConsumerData, HeartbeatData, MessageModel,

@@ -131,6 +131,15 @@ RocketMQClockUnconfirmed:
     rocketmq_clock_unconfirmed{$master}: 1x4 0x4 1x19 0
   quiet: [4, 24, 30]
   fires: [25]
+RocketMQStoredStateFull:
+- name: a limit is lowered below what two users hold, and sessions do not count
+  series:
+    rocketmq_state_bytes{$master,pool="stored",kind="Topic",user="a"}: 60x20
+    rocketmq_state_bytes{$master,pool="stored",kind="Group",user="b"}: 60x20
+    rocketmq_state_bytes{$master,pool="session",kind="Client",user="a"}: 900x20
+    rocketmq_state_limit_bytes{$master,pool="stored"}: 1000x6 100x7 1000x5
+  quiet: [6, 11, 16]
+  fires: [12]
 RocketMQMemberSlow:
 - name: a change of role and of kind does not restart the wait
   series:

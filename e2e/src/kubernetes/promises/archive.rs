@@ -6,7 +6,7 @@ use super::super::Found;
 use super::super::cluster::KubeCluster;
 use super::super::command::until;
 use super::super::minio::Minio;
-use super::super::rocketmq::{CHANGE, RocketMq, is};
+use super::super::rocketmq::{CHANGE, RocketMq, condition, is};
 use super::replicas::{Group, light};
 use super::under_load::{observe_on, opened, tools};
 use crate::bucket::SECRET_KEY;
@@ -76,6 +76,9 @@ fn promote(minio: &Minio<'_>, source: &RocketMq<'_>, topic: &str) -> anyhow::Res
     kube.plugin(source.namespace(), &["seal", NAME])?;
     let refused = source.try_admin(&["send", topic, "sealed"])?;
     ensure!(!refused.ok, "a sealed cluster took a send: {}", refused.out);
+    source.until(CHANGE, "the status says that it is sealed", |it| {
+        condition(it, "Ready") == ("False", "Sealed")
+    })?;
     kube.plugin(standby.namespace(), &["promote", NAME])?;
     standby.until_ready(CHANGE)?;
     expect_messages(&standby, topic, &all)?;

@@ -7,6 +7,7 @@ mod archive;
 mod attach;
 mod confirmation;
 mod console;
+mod consumer_modes;
 mod crowd;
 mod deletion;
 mod disks;
@@ -334,6 +335,11 @@ pub(super) const LATE: &[Promise] = &[
         "default-clients",
         "default clients notice no switchover, roll or drain, and lose nothing with a node",
         unnoticed::check,
+    ),
+    promise(
+        "consumer-modes",
+        "a hung consumer is named, pop drains its backlog, and the way back to pull loses nothing",
+        consumer_modes::check,
     ),
     promise(
         "archive",

@@ -12,7 +12,10 @@ use crate::suite::fixtures::wire::field;
 use anyhow::Context as _;
 use rmq_admin::TOOLS_GROUP;
 use rmq_net::{Client, ClientOptions};
-use rmq_protocol::body::{ConsumeStats, TopicRouteData};
+use rmq_protocol::body::{
+    ConsumeStats, MessageModel, MessageRequestMode, QueryAssignmentRequest,
+    QueryAssignmentResponse, TopicRouteData,
+};
 use rmq_protocol::header::{
     EncodeHeader, GetConsumeStats, GetRoute, PullMessage, QueryConsumerOffset, UpdateConsumerOffset,
 };
@@ -56,6 +59,11 @@ impl Source {
             Self::Lite => Topic::Sessions.name(),
             Self::Retries => "%RETRY%pullers",
             Self::DeadLetters => "%DLQ%pullers",
+            Self::PopRetries(topic) => [
+                "%RETRY%poppers_orders",
+                "%RETRY%poppers_audit",
+                "%RETRY%poppers_sessions",
+            ][topic as usize],
         }
     }
 }
@@ -181,6 +189,10 @@ impl Clients {
                         .positions
                         .insert((consumer, queue), position.unwrap_or(end));
                 }
+                if let (Consumer::Poppers, 0, Some(mode)) = (consumer, queue.id, shape.mode) {
+                    let assigned = self.assigned_mode(master, queue.source)?;
+                    anyhow::ensure!(assigned == mode, "{queue:?} is assigned as {assigned}");
+                }
                 if queue.id == 0 {
                     let lag = self.lag(master, consumer, queue.source)?;
                     sight
@@ -245,7 +257,11 @@ impl Clients {
         if response.code == response_code::SUCCESS {
             return field(&response, "offset").map(Some);
         }
-        Ok(matches!(queue.source, Source::Lite | Source::Retries).then_some(0))
+        Ok(matches!(
+            queue.source,
+            Source::Lite | Source::Retries | Source::PopRetries(_)
+        )
+        .then_some(0))
     }
 
     pub(super) fn commit(
@@ -268,6 +284,21 @@ impl Clients {
             &[],
         )
         .map(drop)
+    }
+
+    fn assigned_mode(&self, master: &str, source: Source) -> anyhow::Result<MessageRequestMode> {
+        let body = QueryAssignmentRequest {
+            client_id: "life".to_owned(),
+            consumer_group: Consumer::Poppers.name().to_owned(),
+            topic: source.name().to_owned(),
+            // Otherwise only a client that sends heartbeats gets queues.
+            message_model: MessageModel::Broadcasting,
+            ..QueryAssignmentRequest::default()
+        };
+        let asked = Command::request(request_code::QUERY_ASSIGNMENT).with_body(body.to_json());
+        let response = QueryAssignmentResponse::from_json(&self.ask(master, asked, &[])?.body)?;
+        let queues = response.message_queue_assignments.unwrap_or_default();
+        Ok(queues.first().context("no queue is assigned")?.mode)
     }
 
     fn lag(&self, master: &str, consumer: Consumer, source: Source) -> anyhow::Result<i64> {

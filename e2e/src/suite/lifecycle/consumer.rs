@@ -7,7 +7,7 @@ use super::clients::{Clients, Routes, group_name, request};
 use super::judge::Breach;
 use super::model::{Model, Progress, Queue, Source};
 use super::producer::WAIT_MILLIS;
-use super::step::Consumer;
+use super::step::{Consumer, Topic};
 use crate::suite::fixtures::popping::{Popped, now};
 use rmq_protocol::header::{POP_INIT_MAX, PopMessage};
 use rmq_protocol::remoting::{request_code, response_code};
@@ -35,12 +35,34 @@ impl Clients {
                 .iter()
                 .filter(|(it, _)| it.source.is_read_by(consumer))
             {
-                if consumer != Consumer::Poppers {
+                if !model.shape.pops(consumer) {
                     self.pull_on(master, consumer, queue, model)?;
                 } else if queue.id == 0 {
                     while self.pop(master, queue, Progress::Consumed, model)? {}
                 }
             }
+        }
+        if model.shape.has(Consumer::Poppers) && !model.shape.pops(Consumer::Poppers) {
+            self.pull_pop_retries(Topic::Orders, model)?;
+            self.pull_pop_retries(Topic::Audit, model)?;
+        }
+        Ok(())
+    }
+
+    /// What was in flight at a return to pull comes again through the retry topic, which Java's client then pulls.
+    fn pull_pop_retries(&self, topic: Topic, model: &mut Model) -> anyhow::Result<()> {
+        let source = Source::PopRetries(topic);
+        for (group, master, _) in self.route(source.name())? {
+            self.pull_on(
+                &master,
+                Consumer::Poppers,
+                Queue {
+                    source,
+                    group,
+                    id: 0,
+                },
+                model,
+            )?;
         }
         Ok(())
     }
@@ -54,10 +76,14 @@ impl Clients {
     ) -> anyhow::Result<()> {
         let position = self.position(master, consumer, queue)?;
         let (pulled, end) = self.pull(master, consumer.name(), queue, position.unwrap_or(0))?;
+        let source = match queue.source {
+            Source::PopRetries(topic) => Source::Topic(topic),
+            other => other,
+        };
         if position.is_some() {
             for number in pulled.iter().filter_map(|it| it.number) {
                 model
-                    .deliver(consumer, (queue.source, number), Progress::Consumed)
+                    .deliver(consumer, (source, number), Progress::Consumed)
                     .map_err(Breach::Back)?;
             }
         }

@@ -158,6 +158,7 @@ impl Draw {
             (Change::AddGroup, 20),
             (Change::KeepOrder, 15),
             (Change::Bound, 30),
+            (Change::SwitchMode, 15),
         ] {
             opening.0.push(change);
             if self.chance.below(100) >= percent || course_of(&opening).is_none() {

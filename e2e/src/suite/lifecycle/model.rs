@@ -15,6 +15,8 @@ pub(super) enum Source {
     Lite,
     Retries,
     DeadLetters,
+    /// Copies of a topic's unfinished pops. The model follows only their originals.
+    PopRetries(Topic),
 }
 
 impl Source {
@@ -32,7 +34,7 @@ impl Source {
         match self {
             Self::Topic(topic) => Some(topic),
             Self::Lite => Some(Topic::Sessions),
-            Self::Retries | Self::DeadLetters => None,
+            Self::Retries | Self::DeadLetters | Self::PopRetries(_) => None,
         }
     }
 
@@ -42,6 +44,7 @@ impl Source {
             Self::Topic(_) => consumer != Consumer::Agents,
             Self::Lite => consumer == Consumer::Agents,
             Self::Retries => consumer == Consumer::Pullers,
+            Self::PopRetries(_) => consumer == Consumer::Poppers,
         }
     }
 

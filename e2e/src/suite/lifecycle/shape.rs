@@ -4,6 +4,8 @@
 //! known before it is played.
 
 use super::step::{Change, Consumer, Event, Kind, Release, Step, Topic};
+use rmq_admin::GroupMode;
+use rmq_protocol::body::MessageRequestMode;
 use serde_json::{Value, json};
 
 /// The most broker groups, members of a group, queues of a topic on a group, and buckets.
@@ -57,6 +59,8 @@ pub(crate) struct Shape {
     pub(crate) is_tuned: bool,
     pub(crate) is_secured: bool,
     pub(super) is_bounded: bool,
+    /// The mode that is set for the poppers.
+    pub(super) mode: Option<MessageRequestMode>,
     /// The release that runs instead of this code.
     pub(super) earlier: Option<Release>,
     topics: [Option<TopicShape>; 3],
@@ -70,6 +74,21 @@ impl Shape {
 
     pub(crate) fn has(&self, consumer: Consumer) -> bool {
         self.consumers[consumer as usize]
+    }
+
+    pub(super) fn pops(&self, consumer: Consumer) -> bool {
+        consumer == Consumer::Poppers
+            && self.has(consumer)
+            && self.mode != Some(MessageRequestMode::Pull)
+    }
+
+    fn other_mode(&self) -> Option<MessageRequestMode> {
+        let other = if self.pops(Consumer::Poppers) {
+            MessageRequestMode::Pull
+        } else {
+            MessageRequestMode::Pop
+        };
+        (self.earlier.is_none() && self.has(Consumer::Poppers)).then_some(other)
     }
 
     pub(super) fn consumers(self) -> impl Iterator<Item = Consumer> {
@@ -140,6 +159,9 @@ impl Shape {
             } else if self.is_tuned {
                 spec["retryQueues"] = 2.into();
             }
+            if let (Consumer::Poppers, Some(mode)) = (consumer, self.mode) {
+                spec["mode"] = json!(GroupMode::from(mode));
+            }
             object("ConsumerGroup", consumer.name(), &spec)
         });
         topics.chain(consumers).collect()
@@ -151,7 +173,7 @@ impl Shape {
             (kind == Kind::Lite) == (topic == Topic::Sessions)
                 && match kind {
                     Kind::Retried | Kind::Dead => lasts && self.has(Consumer::Pullers),
-                    Kind::InFlight => lasts && self.has(Consumer::Poppers),
+                    Kind::InFlight => lasts && self.pops(Consumer::Poppers),
                     _ => true,
                 }
         })
@@ -197,6 +219,7 @@ impl Shape {
             }
             Change::KeepOrder => self.keeps_order = true,
             Change::Bound => self.is_bounded = !self.is_bounded,
+            Change::SwitchMode => self.mode = Some(before.other_mode()?),
             Change::Tune => self.is_tuned = !self.is_tuned,
             Change::ArchiveOn => self.archive = self.archive.or(Some(0)),
             Change::ArchiveOff => {
@@ -269,6 +292,7 @@ impl Course {
             keeps_order: false,
             is_secured: false,
             is_bounded: false,
+            mode: None,
             earlier,
             topics: [Some(TopicShape::NEW); 3],
             consumers: [true; 3],

@@ -29,7 +29,7 @@ impl Topic {
 pub(crate) enum Consumer {
     /// Pulls both ordinary topics, and makes the retries and the dead letters.
     Pullers,
-    /// Pops both ordinary topics.
+    /// Pops both ordinary topics, unless its mode is pull.
     Poppers,
     /// Reads the lite topics.
     Agents,
@@ -106,6 +106,8 @@ pub(crate) enum Change {
     KeepOrder,
     /// Lowers the memory bounds to little more than a life needs, or puts them back.
     Bound,
+    /// Sets the mode of the poppers to pull, or back to pop.
+    SwitchMode,
     /// Sets `spec.archive.retention`.
     RetainByDefault,
     /// Sets the quotas of topics and consumer groups, or removes them.
@@ -145,6 +147,7 @@ impl Change {
             Self::Promote,
             Self::KeepOrder,
             Self::Bound,
+            Self::SwitchMode,
             Self::Upgrade(Release::V0_3),
             Self::Upgrade(Release::V0_2),
         ];

@@ -137,11 +137,12 @@ fn the_long_run_covers_every_possible_pair_and_its_lives_are_read_from_their_tex
 }
 
 #[test]
-fn random_lives_keep_order_bound_memory_and_begin_with_each_release() {
+fn random_lives_keep_order_switch_modes_bound_memory_and_begin_with_each_release() {
     let lives = Draw::new(LONG.0, true).lives(LONG.1);
     for step in [
         Step::Change(Change::KeepOrder),
         Step::Change(Change::Bound),
+        Step::Change(Change::SwitchMode),
         Step::Event(Event::Squeeze),
         Step::Change(Change::Upgrade(Release::V0_2)),
         Step::Change(Change::Upgrade(Release::V0_3)),

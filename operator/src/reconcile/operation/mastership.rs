@@ -86,10 +86,10 @@ fn next(operation: &Operation, chosen: Option<(&str, i64)>, group: &BrokerGroupS
         };
         let wanted = operation.spec.pod.clone().or_else(|| fittest(group));
         return Next::Is(match wanted {
-            Some(pod) if Some(&pod) == master && group.writable && !undecided => {
+            Some(pod) if Some(&pod) == master && group.is_working() && !undecided => {
                 Standing::Succeeded(format!("pod {pod} is already master"))
             }
-            Some(pod) if forced && group.writable && is_bystander(group, &pod) => {
+            Some(pod) if forced && group.is_working() && is_bystander(group, &pod) => {
                 let text = format!(
                     "the group accepts sends, and pod {pod} is neither its master nor \
                          diverged: use a Switchover, which changes the master without data loss"

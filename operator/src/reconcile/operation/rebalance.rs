@@ -36,7 +36,7 @@ pub(super) async fn work(
         let text = "no group of this cluster is managed by a controller".to_owned();
         return Ok(Standing::Failed(ConditionReason::NeedsController, text));
     }
-    if let Some(busy) = statuses.iter().find(|status| !status.writable) {
+    if let Some(busy) = statuses.iter().find(|status| !status.is_working()) {
         let why = busy.unwritable_reason.as_deref().unwrap_or_default();
         return Ok(Standing::Running(format!(
             "a group does not accept sends: {why}"

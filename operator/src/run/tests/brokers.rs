@@ -319,10 +319,11 @@ impl Scene {
     }
 
     /// One look at the `Topic` called `second`.
-    pub(super) async fn look_at_topic(&mut self) {
+    pub(super) async fn look_at_topic(&mut self) -> usize {
         self.answering.lock().unwrap().clone_from(&self.brokers);
-        foreign::look_at_second(&mut self.world).await;
+        let writes = foreign::look_at_second(&mut self.world).await;
         self.brokers.clone_from(&self.answering.lock().unwrap());
+        writes
     }
 
     pub(super) async fn settle(&mut self) {

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// One look at the `Topic` or `ConsumerGroup` called `second`.
-pub(super) async fn look_at_second(world: &mut World) {
+/// One look at the `Topic` or `ConsumerGroup` called `second`. Returns the number of its writes.
+pub(super) async fn look_at_second(world: &mut World) -> usize {
     let (client, server) = mock::pair();
     let context = context(client, world);
     let look = Box::pin(async {
@@ -18,7 +18,7 @@ pub(super) async fn look_at_second(world: &mut World) {
             group.0.as_ref().unwrap().reconcile(&context).await.unwrap();
         }
     });
-    serve_all(world, server, usize::MAX, look).await;
+    serve_all(world, server, usize::MAX, look).await.len()
 }
 
 #[tokio::test]

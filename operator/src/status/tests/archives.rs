@@ -179,3 +179,23 @@ fn a_standby_shows_its_lag_and_is_neither_degraded_nor_in_progress() {
     assert!(says(&status, T::Progressing, "False", R::Idle));
     assert_eq!(status.restore.unwrap().behind_seconds, Some(42));
 }
+
+#[test]
+fn a_sealed_cluster_is_not_writable_and_says_why() {
+    let (mut world, desired, open) = archiving();
+    let sealed = Report::Given(ArchiveStatus {
+        seal: rmq_protocol::body::SealState::Sealed,
+        ..ArchiveStatus::default()
+    });
+    upload(&mut world, [sealed.clone(), sealed]);
+    let status = look(&world, &desired, &open);
+    assert!(says(&status, T::Ready, "False", R::Sealed));
+    assert!(says(&status, T::Degraded, "False", R::AllHealthy));
+    assert_eq!(status.groups.as_ref().unwrap().writable, 0);
+    let group = one_group(&world, &desired, 0, None);
+    assert!(!group.writable && group.is_working());
+    assert!(group.unwritable_reason.unwrap().contains("unseal"));
+
+    upload(&mut world, [uploading(9900, None), uploading(9900, None)]);
+    assert_eq!(look(&world, &desired, &status).phase, Some(Phase::Ready));
+}

@@ -231,3 +231,10 @@ fn a_time_that_grows_or_wavers_seldom_changes_the_status() {
     assert_eq!(writes(HungVolume, |pass| 3000 + pass * 1000), 6);
     assert_eq!(writes(SlowVolume, |pass| 800 + pass % 2 * 400), 1);
 }
+
+#[test]
+fn a_master_at_its_bound_on_stored_state_degrades_a_cluster_that_stays_ready() {
+    let (status, _, _) = after(|world| broker(world, 0).state_warning = Some("is full".to_owned()));
+    assert!(says(&status, T::Degraded, "True", R::StoredStateFull));
+    assert!(says(&status, T::Ready, "True", R::AllComponentsReady));
+}

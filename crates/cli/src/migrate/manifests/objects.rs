@@ -4,13 +4,13 @@
 //! exactly what the brokers have is `AdoptOnly`. So are all of a cluster that follows, because the old one can change
 //! until the cut-over.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use rmq_admin::LiteExpiry;
+use rmq_admin::{GroupMode, Inventory, LiteExpiry, RetryDelays};
 use rmq_operator_api::{
     LiteMode, LiteSpec, TopicPermission, TopicType, keys::ANNOTATION_COPIED_ON,
 };
-use rmq_protocol::body::{SubscriptionGroupConfig, TopicConfig};
+use rmq_protocol::body::{MessageRequestMode, SubscriptionGroupConfig, TopicConfig};
 use rmq_protocol::lite::Binding;
 use rmq_types::system;
 use serde_json::{Value, json};
@@ -89,7 +89,65 @@ pub(super) fn add_consumer_groups(draft: &mut Draft<'_>) {
             all.entry(name).or_default().push(group_spec(name, group));
         }
     }
+    let mut carried = Vec::new();
+    let mut mixed = Vec::new();
+    for (name, modes) in modes_by_topic(inventory) {
+        let specs = all.get_mut(name);
+        let Some(specs) = specs.filter(|it| it.iter().all(|(spec, _)| spec.get("mode").is_none()))
+        else {
+            continue;
+        };
+        match Vec::from_iter(modes)[..] {
+            [mode] => {
+                for (spec, _) in specs {
+                    spec["mode"] = json!(GroupMode::from(mode));
+                }
+                carried.push(name);
+            }
+            _ => mixed.push(name),
+        }
+    }
     add_all(draft, "ConsumerGroup", 120, all);
+    if !carried.is_empty() {
+        draft.notes.push(format!(
+            "the mode that `mqadmin setConsumeMode` gave these consumer groups will cover all their topics: {}",
+            names_of(carried)
+        ));
+    }
+    if !mixed.is_empty() {
+        draft.notes.push(format!(
+            "these consumer groups both pull and pop, so their objects set no mode; unless the store is copied, \
+             repeat `mqadmin setConsumeMode` for them: {}",
+            names_of(mixed)
+        ));
+    }
+}
+
+/// For each group that has a mode for some topic, the modes of all the topics that it is known to read.
+fn modes_by_topic(inventory: &Inventory) -> BTreeMap<&str, BTreeSet<MessageRequestMode>> {
+    let mut all: BTreeMap<&str, BTreeSet<_>> = BTreeMap::new();
+    let mut stated = BTreeSet::new();
+    for (_, master) in inventory.masters() {
+        for (topic, groups) in &master.modes.message_request_mode_map {
+            for (group, entry) in groups {
+                all.entry(group).or_default().insert(entry.mode);
+                stated.insert((group, topic));
+            }
+        }
+    }
+    for (_, master) in inventory.masters() {
+        let default = MessageRequestMode::from_text(master.value("defaultMessageRequestMode"));
+        for (group, online) in &master.consumers {
+            let mut topics = online.connection.subscription_table.keys();
+            if topics
+                .any(|it| !it.starts_with(system::RETRY_PREFIX) && !stated.contains(&(group, it)))
+                && let Some(modes) = all.get_mut(group.as_str())
+            {
+                modes.insert(default.unwrap_or_default());
+            }
+        }
+    }
+    all
 }
 
 fn group_spec(name: &str, group: &SubscriptionGroupConfig) -> Spec {
@@ -107,6 +165,14 @@ fn group_spec(name: &str, group: &SubscriptionGroupConfig) -> Spec {
     });
     let mut is_exact =
         !is_both && (retries, queues) == (group.retry_max_times, group.retry_queue_nums);
+    if group.mode().is_some() {
+        spec["mode"] = json!(GroupMode::of(group));
+    }
+    match RetryDelays::of(group).checked() {
+        Ok(delays) if delays.is_default() => {}
+        Ok(delays) => spec["retryDelays"] = json!(delays),
+        Err(_) => is_exact = false,
+    }
     if let Some(binding) = Binding::of(&group.attributes) {
         let lite = lite_spec(&binding);
         is_exact &= lite.reset_offset_on_takeover == binding.reset_on_takeover

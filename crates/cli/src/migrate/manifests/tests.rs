@@ -290,3 +290,25 @@ fn groups_that_cannot_be_followed_get_no_migrate_from() {
     inventory.groups[1].master = Err("timed out".into());
     assert!(refusal(&inventory).contains("cannot read group broker-1"));
 }
+
+#[test]
+fn a_groups_retry_schedule_is_carried_over_and_so_is_a_mode_on_which_its_topics_agree() {
+    let mut inventory = cluster(&["a"]);
+    let billing = master(&mut inventory, 0).groups.get_mut("billing").unwrap();
+    billing.group_retry_policy =
+        serde_json::from_value(json!({"customizedRetryPolicy": {"next": [500, 60_000]}})).unwrap();
+    for (other, mode, note) in [
+        ("POP", json!("Pop"), "all their topics"),
+        ("PULL", json!(null), "both pull and pop"),
+    ] {
+        let modes =
+            json!({"orders": {"billing": {"mode": "POP"}}, "audit": {"billing": {"mode": other}}});
+        master(&mut inventory, 0).modes.message_request_mode_map =
+            serde_json::from_value(modes).unwrap();
+        let (manifest, _, notes) = print(&inventory, &wishes(), None);
+        let spec = json!(manifest.consumer_groups[0].spec);
+        assert_eq!(spec["retryDelays"], json!(["500ms", "1m"]));
+        assert_eq!(spec["mode"], mode);
+        assert!(notes.contains(note), "{notes}");
+    }
+}

@@ -1,6 +1,7 @@
 //! An archive in a folder, restores from it and a standby, with the flags of `up` and `admin archive`.
 
 use super::{TOPIC, body_at, send, text};
+use crate::cluster::{FREE, http, serve};
 use crate::program::{Running, refusal, run, signal, write};
 use rmq_testing::blocking::eventually;
 use rmq_types::{Clock as _, SystemClock};
@@ -164,11 +165,44 @@ fn a_standby_outlives_a_kill_and_its_promotion_waits_for_the_seal() {
     );
 }
 
+/// The first page of a console for this cluster.
+fn overview(report: &Value) -> String {
+    let name_server = text(report, "/nameServers/0/address");
+    let (_console, address) = serve(&["console", "-n", name_server], FREE);
+    http(&address, "GET /", "", "").1
+}
+
+#[test]
+fn the_status_and_the_console_name_a_bound_below_what_a_broker_holds() {
+    let site = Site(TempDir::new().unwrap());
+    let (source, report) = site.source(1, 0);
+    let status = |report: &Value| admin(report, &["status"]).unwrap().to_string();
+    assert!(!status(&report).contains("storedStateBytesMax"));
+    drop(source);
+
+    let file = site.manifest(1, 0);
+    let manifest = std::fs::read_to_string(&file).unwrap();
+    let bounded = manifest.replace("config: {", "config: {storedStateBytesMax: '100000', ");
+    std::fs::write(&file, bounded).unwrap();
+    let mut up = site.up("bounded", &[&file, "--archive", &site.path("other")]);
+    let report = up.json();
+    eventually("the status warns", || {
+        status(&report).contains("broker-0 has reached storedStateBytesMax=100000")
+    });
+    assert!(overview(&report).contains("has reached storedStateBytesMax"));
+}
+
 #[test]
 fn the_status_fails_while_a_cluster_is_sealed_and_that_of_its_archive_succeeds() {
     let (_site, _source, report) = Site::start(0);
     admin(&report, &["archive", "seal"]).unwrap();
     assert_eq!(admin(&report, &["status"]), None);
+    let page = overview(&report);
+    assert_eq!(page.matches(">Sealed<").count(), 3, "{page}");
+    assert!(
+        !page.contains("Healthy") && !page.contains("Writable"),
+        "{page}"
+    );
     let archive = admin(&report, &["archive", "status"]).unwrap();
     assert_eq!(archive["seal"], "Sealed");
     admin(&report, &["archive", "unseal"]).unwrap();

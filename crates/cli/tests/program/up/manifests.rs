@@ -2,6 +2,7 @@
 
 use super::{admin, body_at, data, runtime, send, text};
 use crate::program::{Running, refusal, write};
+use rmq_admin::{GroupMode, RetryDelays};
 use rmq_types::TopicName;
 use tempfile::TempDir;
 
@@ -11,7 +12,7 @@ fn manifest(topic: &str) -> String {
         "{head} RocketMQCluster\nmetadata: {{name: s}}\n\
          spec: {{version: 0.1.0, nameServer: {{replicas: 1}}, brokers: {{groups: 2, replicasPerGroup: 0}}}}\n\
          ---\n{head} Topic\nmetadata: {{name: t}}\nspec: {{cluster: s, {topic}}}\n\
-         ---\n{head} ConsumerGroup\nmetadata: {{name: g}}\nspec: {{cluster: s, retryMaxTimes: 5}}\n"
+         ---\n{head} ConsumerGroup\nmetadata: {{name: g}}\nspec: {{cluster: s, retryMaxTimes: 5, mode: Pop, retryDelays: [1m]}}\n"
     )
 }
 
@@ -50,7 +51,10 @@ fn topics_and_consumer_groups_of_the_manifest_are_there_when_the_cluster_is_read
             let at = text(&report, &format!("/groups/{group}/currentMaster/address")).to_owned();
             let config = admin.topic_config(&at, &topic).await.unwrap();
             assert_eq!(config.map(|config| config.write_queue_nums), queues);
-            assert_eq!(admin.groups_at(&at).await.unwrap()["g"].retry_max_times, 5);
+            let config = &admin.groups_at(&at).await.unwrap()["g"];
+            assert_eq!(config.retry_max_times, 5);
+            assert_eq!(GroupMode::of(config), GroupMode::Pop);
+            assert_eq!(RetryDelays::of(config).to_string(), "1m");
         }
     });
 }

@@ -272,6 +272,11 @@ fn commands(change: Change, to: &Shape, attempt: Attempt) -> Vec<String> {
                 Topic::Sessions.name()
             )
         }
+        Change::SwitchMode | Change::CreateConsumer(Consumer::Poppers)
+            if let Some(mode) = to.mode =>
+        {
+            format!("group create {} --mode {mode}", Consumer::Poppers.name())
+        }
         Change::CreateConsumer(group) => format!("group create {}", group.name()),
         Change::DeleteConsumer(group) => format!("group delete {} --clean-offsets", group.name()),
         Change::Quota => {

@@ -34,6 +34,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Consuming")].reason
+      name: Consuming
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -152,6 +155,13 @@ spec:
                 - Full
                 - AdoptOnly
                 type: string
+              mode:
+                description: How the consumers of a group share its queues.
+                enum:
+                - Pull
+                - Pop
+                nullable: true
+                type: string
               orderly:
                 default: false
                 description: Whether the messages of each queue are consumed in order.
@@ -175,6 +185,17 @@ spec:
                     nullable: true
                     type: integer
                 type: object
+              retryDelays:
+                description: |-
+                  Waits before the retries of gRPC push consumers, such as `[10s, 1m, 10m]`, each from `10ms` to
+                  `12h`. The last one repeats, and `[]` selects the default. If omitted, the brokers' setting stays.
+                items:
+                  maxLength: 24
+                  pattern: ^([0-9]{1,9}(ms|(\.[0-9]{1,3})?[smh])){1,4}$
+                  type: string
+                maxItems: 64
+                nullable: true
+                type: array
               retryMaxTimes:
                 default: 16
                 description: |-
@@ -220,7 +241,7 @@ spec:
                 maxItems: 128
                 type: array
               conditions:
-                description: Standard Kubernetes conditions.
+                description: "`Ready` says whether the brokers have this spec. `Consuming` says why the group is stuck, if it is."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -54,7 +54,7 @@ const IN_ORDER: &[&str] = &[
      MoveTopic(Orders) MoveTopic(Audit) Read RemoveGroup Send(Ordered,Audit) DeleteConsumer(Pullers) CreateConsumer(Pullers)",
 ];
 /// The seed and the changes of the long run, which covers every pair.
-const LONG: (u64, usize) = (1, 1000);
+const LONG: (u64, usize) = (1, 1050);
 
 /// `rmq-e2e lifecycle`
 #[derive(Debug, clap::Args)]

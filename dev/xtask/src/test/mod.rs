@@ -147,7 +147,7 @@ const QUOTAS: Step = Step::suite("clients under quotas", "quotas").in_turn(Turn:
 const LITE: Step = Step::suite("lite topics through faults", "lite").in_turn(Turn::Alone);
 const LITE_OTHERS: Step =
     Step::suite("lite topics, other faults", "lite-others").in_turn(Turn::Alone);
-const STUCK: Step = Step::suite("stuck consumer groups", "stuck").in_turn(Turn::Alone);
+const STUCK: Step = Step::suite("stuck consumer groups", "stuck").in_turn(Turn::Exclusive);
 const ORDER: Step = Step::suite("order through scaling", "order").in_turn(Turn::Alone);
 const LITE_LIMITS: Step = Step::suite("lite topics, expiry and limits", "lite-limits");
 const MIGRATE: Step = Step::suite("migration from Java 4.9", "migrate").in_turn(Turn::Alone);

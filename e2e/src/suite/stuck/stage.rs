@@ -25,7 +25,9 @@ pub(super) const REVOKED: &str = "revoked";
 const POLL: Duration = Duration::from_secs(6);
 /// The slowest findings take two minutes.
 pub(super) const WATCH: Duration = Duration::from_secs(150);
-const LIMIT: Duration = Duration::from_secs(200);
+const LIMIT: Duration = Duration::from_secs(300);
+/// Between the beginnings of two tests. Clients that all start at once miss their own timeouts on a small host.
+const STAGGER: Duration = Duration::from_secs(2);
 
 pub(super) struct Stage {
     jobs: Mutex<Jobs>,
@@ -132,6 +134,7 @@ pub(super) struct Scene<'a> {
 
 impl<'a> Scene<'a> {
     pub(super) fn new(stage: &'a Stage, number: usize) -> anyhow::Result<Self> {
+        std::thread::park_timeout(STAGGER * number as u32);
         let scene = Self {
             stage,
             group: format!("group-{number}"),
@@ -210,6 +213,9 @@ impl<'a> Scene<'a> {
         let mut last = Report::default();
         let waited = until_every(POLL, LIMIT, what, || {
             last = serde_json::from_str(&self.admin("group progress GROUP -o json")?)?;
+            if let Some(error) = self.stage.jobs().progress(&self.group)?.errors.first() {
+                anyhow::bail!("a member did not start: {error}");
+            }
             holds(&last)
         });
         waited.with_context(|| format!("{}: {last:?}", self.group))?;

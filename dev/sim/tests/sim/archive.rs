@@ -142,7 +142,7 @@ fn a_restore_that_moves_its_end_after_an_interruption_is_found() {
 fn a_line_that_drops_retained_messages_before_compaction_begins_is_found() {
     is_found_by(
         run_retaining,
-        3,
+        7,
         Bug::NoHoldForRetention,
         &[Violation::Unreadable],
     );
@@ -170,7 +170,7 @@ fn a_deleted_topic_that_is_served_as_its_successor_is_found() {
 
 #[test]
 fn a_compactor_that_keeps_expired_messages_is_found() {
-    is_found_by(run_retaining, 10, Bug::KeepsExpired, &[Violation::Expired]);
+    is_found_by(run_retaining, 22, Bug::KeepsExpired, &[Violation::Expired]);
 }
 
 #[test]

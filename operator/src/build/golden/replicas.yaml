@@ -178,7 +178,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: bbff741b0882184f
+    rocketmq.rs/applied-hash: 54905ad983422a89
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -331,6 +331,19 @@ spec:
         max without (rocketmq_rs_role)
         (rocketmq_clock_unconfirmed{namespace="mq",rocketmq_rs_cluster="shop"}) == 1
       for: 15m
+      labels:
+        namespace: mq
+        rocketmq_rs_cluster: shop
+        severity: warning
+    - alert: RocketMQStoredStateFull
+      annotations:
+        runbook_url: docs/kubernetes/runbooks.md#rocketmqstoredstatefull
+        summary: "shop: a broker group is near storedStateBytesMax, at which it refuses new topics, consumer groups and offsets"
+      expr: >-
+        max by (rocketmq_rs_group) (sum without (kind, user)
+        (rocketmq_state_bytes{namespace="mq",rocketmq_rs_cluster="shop",pool="stored"}) /
+        rocketmq_state_limit_bytes{namespace="mq",rocketmq_rs_cluster="shop",pool="stored"}) > 0.9
+      for: 5m
       labels:
         namespace: mq
         rocketmq_rs_cluster: shop

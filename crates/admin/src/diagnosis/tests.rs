@@ -199,7 +199,7 @@ fn a_denial_explains_a_silent_member_but_does_not_hide_one_that_hangs() {
         facts(|it| {
             set_back(held(it), SetbackKind::Denied)
                 .silent
-                .push(silent.into())
+                .push(silent.into());
         })
     };
     assert_eq!(reasons([denied("c1")]), [Reason::Forbidden]);

@@ -25,7 +25,7 @@ pub(super) const REVOKED: &str = "revoked";
 const POLL: Duration = Duration::from_secs(6);
 /// The slowest findings take two minutes.
 pub(super) const WATCH: Duration = Duration::from_secs(150);
-const LIMIT: Duration = Duration::from_secs(300);
+const LIMIT: Duration = Duration::from_mins(5);
 /// Between the beginnings of two tests. Clients that all start at once miss their own timeouts on a small host.
 const STAGGER: Duration = Duration::from_secs(2);
 

@@ -188,8 +188,11 @@ impl Site {
     /// The settings of the first broker.
     pub(super) fn settings(&self) -> anyhow::Result<ConfigMap> {
         let first = self.report.brokers.first().context("no broker")?;
-        let asked = self.admin.broker_config(&first.address);
-        Ok(self.clients.runtime.block_on(asked)?)
+        // It may be a replica, which learns of a new cluster's users a moment after its master.
+        until_done(LIMIT, "the first broker's settings", || {
+            let asked = self.admin.broker_config(&first.address);
+            Ok(self.clients.runtime.block_on(asked)?)
+        })
     }
 
     /// Changes keys of every running broker.

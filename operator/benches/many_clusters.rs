@@ -137,8 +137,9 @@ async fn compare(counts: &[usize]) -> anyhow::Result<()> {
 
 async fn measure(count: usize) -> anyhow::Result<Measured> {
     let server = ApiServer::new();
+    let version = version().await?;
     for number in 0..count {
-        server.put(&format!("{CLUSTERS}/c{number}"), cluster());
+        server.put(&format!("{CLUSTERS}/c{number}"), cluster(&version));
     }
     let operator = Operator::start(&server, &[]).await?;
     let begun = Instant::now();
@@ -185,12 +186,25 @@ async fn measure(count: usize) -> anyhow::Result<Measured> {
     })
 }
 
-fn cluster() -> serde_json::Value {
+fn binary() -> String {
+    let built = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/debug/rocketmq");
+    std::env::var("ROCKETMQ_BIN").unwrap_or_else(|_| built.to_owned())
+}
+
+/// The binary's own version, because an operator builds no cluster of a later one.
+async fn version() -> anyhow::Result<String> {
+    let output = Command::new(binary()).arg("--version").output().await?;
+    let line = String::from_utf8(output.stdout)?;
+    let version = line.split_whitespace().nth(1);
+    Ok(version.context("--version names no version")?.to_owned())
+}
+
+fn cluster(version: &str) -> serde_json::Value {
     // Nobody answers there, and nothing leaves this computer to find out.
     json!({
         "apiVersion": "rocketmq.rs/v1alpha1", "kind": "RocketMQCluster",
         "spec": {
-            "version": env!("CARGO_PKG_VERSION"),
+            "version": version,
             "nameServer": {"externalRef": ["127.0.0.1:1"]},
             "brokers": {"groups": 4, "replicasPerGroup": 0},
         },
@@ -263,9 +277,7 @@ impl Operator {
             .await?
             .local_addr()?
             .to_string();
-        let program = std::env::var("ROCKETMQ_BIN");
-        let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/debug/rocketmq");
-        let process = Command::new(program.as_deref().unwrap_or(root))
+        let process = Command::new(binary())
             .args([
                 "operator",
                 "--no-lease",

@@ -14,12 +14,14 @@ use rmq_protocol::remoting::{Command, request_code};
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub(crate) const NAMES: [&str; 6] = [
+pub(crate) const NAMES: [&str; 8] = [
     "baseline: single messages of 1 KiB",
     "baseline: cached reads of 32 × 1 KiB",
     "keepOrder: single messages of 1 KiB",
     "keepOrder: cached reads of 32 × 1 KiB",
     "keepOrder: pops of 32 × 1 KiB",
+    "health: cached reads of 32 × 1 KiB",
+    "health: pops of 32 × 1 KiB",
     "lite: plain sends beside a build without lite topics",
 ];
 
@@ -27,6 +29,7 @@ pub(crate) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
     let given = |variable| std::env::var_os(variable).map(PathBuf::from);
     let binary = match family(name) {
         "baseline" => rmq_e2e::suite::baseline_binary(),
+        "health" => rmq_e2e::suite::health_baseline_binary(),
         "lite" => given("E2E_BEFORE_LITE_BIN")
             .context("set E2E_BEFORE_LITE_BIN to a release build without lite topics"),
         _ => given("E2E_BEFORE_ORDER_BIN").map_or_else(rmq_e2e::suite::quota_baseline_binary, Ok),

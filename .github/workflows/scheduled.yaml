@@ -27,6 +27,7 @@ jobs:
         command:
           - cargo xtask test --full
           - cargo xtask test --only kubernetes-soak
+          - rustup target add aarch64-unknown-linux-gnu && cargo xtask test --only arm64
           - cargo xtask fuzz
           - cargo build --workspace --bins && target/debug/rmq-e2e campaign --seed "$SEED" --faults 500
           - cargo build --workspace --bins && target/debug/rmq-e2e lifecycle --seed "$SEED"

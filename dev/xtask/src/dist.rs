@@ -4,8 +4,9 @@
 //! unless `--program` names another. Nothing is published.
 
 use crate::archive::{self, Content, Entry};
-use crate::image::{self, Processor};
+use crate::image;
 use crate::inventory::{self, Built};
+use crate::processor::Processor;
 use crate::release;
 use crate::version::VERSION;
 use crate::workspace::{self, read, root, say};

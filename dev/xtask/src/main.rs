@@ -17,6 +17,7 @@ mod inventory;
 // Not by way of its crate, which every chore would then have to wait for.
 #[path = "../../../e2e/src/lanes.rs"]
 mod lanes;
+mod processor;
 mod release;
 #[path = "../../../e2e/benchmarks/src/results.rs"]
 #[allow(dead_code, reason = "only the harness makes results")]

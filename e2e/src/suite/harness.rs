@@ -33,10 +33,10 @@ pub fn test(mut arguments: Arguments) -> anyhow::Result<bool> {
 fn trials(suite: Suite, arguments: &Arguments) -> anyhow::Result<Vec<Trial>> {
     let value = suite.to_possible_value().unwrap_or_default();
     let prefix = value.get_name();
-    let is_soak = matches!(suite, Suite::KubernetesSoak | Suite::Large);
+    let is_ignored = matches!(suite, Suite::KubernetesSoak | Suite::Large | Suite::Arm64);
     let path = |name: &str| format!("{prefix}::{name}");
     let is_chosen = |name: &&String| {
-        let trial = Trial::test(path(name), || Ok(())).with_ignored_flag(is_soak);
+        let trial = Trial::test(path(name), || Ok(())).with_ignored_flag(is_ignored);
         !arguments.is_filtered_out(&trial)
     };
     let names = suite.tests()?.unwrap_or_else(|| vec![WHOLE.to_owned()]);
@@ -51,7 +51,7 @@ fn trials(suite: Suite, arguments: &Arguments) -> anyhow::Result<Vec<Trial>> {
             (Ok(cases), chosen) => verdict(&name, chosen, cases),
             (Err(error), _) => Err(format!("{error:#}").into()),
         });
-        trial.with_ignored_flag(is_soak)
+        trial.with_ignored_flag(is_ignored)
     });
     Ok(trials.collect())
 }

@@ -4,6 +4,7 @@
 
 mod admin_java;
 pub mod archive;
+mod arm64;
 mod clients;
 mod console;
 pub mod durability;
@@ -141,6 +142,8 @@ pub enum Suite {
     Charts,
     /// A signed release in a registry on loopback, verified and installed on a new Kubernetes.
     Release,
+    /// The binary of the arm64 image under emulation, with the official Java clients.
+    Arm64,
     /// Image, charts and operator on a real Kubernetes.
     Kubernetes,
     /// What must hold on Kubernetes for up to half an hour.
@@ -267,6 +270,7 @@ impl Suite {
             Self::Security => security::tests(),
             Self::SecurityOthers => security::other_tests(),
             Self::FirstRun => names(&first_run::TESTS),
+            Self::Arm64 => names(arm64::TESTS),
             Self::Laptop => laptop::tests(),
             Self::Swap => swap::tests(),
             Self::SwapTimers => swap::timers::tests(),
@@ -422,6 +426,7 @@ impl Suite {
             Self::KubernetesTools => kubernetes::prepare()?,
             _ if against != Against::Ours => anyhow::bail!("this suite tests only our servers"),
             Self::Security | Self::SecurityOthers => security::run(chosen, log)?,
+            Self::Arm64 => arm64::run(chosen)?,
             Self::Laptop => laptop::run(chosen)?,
             Self::Kill => kill::run(chosen, rounds)?,
             Self::Failover => failover::run(chosen, rounds)?,

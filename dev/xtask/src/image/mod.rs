@@ -7,10 +7,10 @@
 mod elf;
 mod layer;
 mod oci;
-mod processor;
 mod quick;
 
 use crate::inventory::{self, Built};
+use crate::processor::Processor;
 use crate::version::VERSION;
 use crate::workspace::{self, root, say};
 use anyhow::Context as _;
@@ -20,8 +20,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Instant;
-
-pub(crate) use processor::{PROCESSORS, Processor};
 
 /// What a node may have to pull.
 const PULLED_BYTES_MAX: usize = 32 << 20;
@@ -172,6 +170,8 @@ fn static_contents(options: &Options) -> anyhow::Result<Vec<Contents>> {
     };
     let mut images = Vec::new();
     for (place, processor) in processors.into_iter().enumerate() {
+        // Before the long build, so that a crate without a license shows at once.
+        let documents = inventory::documents(processor, built)?;
         let program = match options.programs.get(place) {
             Some(program) => program.clone(),
             None => build(&options.profile, processor)?,
@@ -184,7 +184,7 @@ fn static_contents(options: &Options) -> anyhow::Result<Vec<Contents>> {
             architecture: processor.oci,
             program: bytes,
             libraries: layer::Libraries::new(),
-            documents: inventory::documents(processor, built)?,
+            documents,
         });
     }
     Ok(images)

@@ -2,9 +2,9 @@
 //!
 //! **Invariant:** nothing is compiled that `cargo run` has compiled already.
 
-use super::Processor;
 use super::layer::{Contents, Libraries};
 use crate::inventory::{self, Built};
+use crate::processor::Processor;
 use crate::workspace;
 
 /// The binary, its libraries and their notices.

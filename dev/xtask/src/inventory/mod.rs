@@ -7,7 +7,7 @@ mod notices;
 mod sbom;
 mod toolchain;
 
-use crate::image::Processor;
+use crate::processor::Processor;
 use crate::workspace::{self, root};
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -4,7 +4,7 @@
 //! found out, the library is listed without one, and a warning says why.
 
 use super::read;
-use crate::image::Processor;
+use crate::processor::Processor;
 use crate::workspace::output;
 use anyhow::Context as _;
 use std::path::Path;

@@ -8,8 +8,9 @@ mod named;
 mod registry;
 mod sign;
 
-use crate::image::{self, DEFAULT_NAME, Image, PROCESSORS};
+use crate::image::{self, DEFAULT_NAME, Image};
 use crate::inventory;
+use crate::processor::PROCESSORS;
 use crate::version::{self, VERSION};
 use crate::workspace::{self, output, root, say};
 use anyhow::Context as _;

@@ -159,6 +159,19 @@ const IMAGE: Step = Step::cargo(
     "image",
     &["run", "--quiet", "--package", "xtask", "--", "image"],
 );
+const ARM64_IMAGE: Step = Step::cargo(
+    "image for arm64",
+    &[
+        "xtask",
+        "image",
+        "--arch",
+        "arm64",
+        "--out",
+        "target/image/arm64.tar",
+    ],
+);
+/// It needs a cross toolchain, so it is in no run of everything.
+const ARM64: Step = Step::own_suite("arm64 under emulation", "arm64").in_turn(Turn::Exclusive);
 const KUBERNETES: Step = Step::own_suite("Kubernetes", "kubernetes").in_turn(Turn::Exclusive);
 /// Half an hour and more, so in no run of everything.
 const KUBERNETES_SOAK: Step =
@@ -312,6 +325,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "migrate" => &[PROGRAMS, MIGRATE, MIGRATE_OTHERS],
         "simulation" => &[SIMULATION],
         "release" => &[PROGRAMS, RELEASE],
+        "arm64" => &[ARM64_IMAGE, PROGRAMS, ARM64],
         "charts" => &[PROGRAMS, CHARTS],
         // Charts first: they need no cluster, and what is wrong with them would be wrong there too.
         "kubernetes" if given_image() => &[PROGRAMS, CHARTS, KUBERNETES],
@@ -320,7 +334,7 @@ fn chosen(only: &str) -> anyhow::Result<Vec<Step>> {
         "kubernetes-soak" => &[IMAGE, PROGRAMS, KUBERNETES_SOAK],
         other => anyhow::bail!(
             "--only {other}: there are unit, simulation, kill, failover, unnoticed, durability, stalls, large, upgrade, archive, retention, \
-             lifecycle, quotas, stuck, order, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, release, charts, kubernetes, kubernetes-soak, ci, rest and all"
+             lifecycle, quotas, stuck, order, lite, migrate, java, mqadmin, admin-java, go, grpc, security, swap, clients, first-run, laptop, console, portable, release, arm64, charts, kubernetes, kubernetes-soak, ci, rest and all"
         ),
     };
     Ok(steps.to_vec())
@@ -459,6 +473,9 @@ fn provide(steps: &[Step]) -> anyhow::Result<()> {
     }
     if steps.contains(&FAILOVER_NETWORK) {
         needs::offer_network();
+    }
+    if steps.contains(&ARM64) {
+        needs::provide_arm64()?;
     }
     if steps.contains(&RELEASE) {
         needs::offer_release();

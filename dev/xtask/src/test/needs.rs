@@ -94,6 +94,18 @@ const SKOPEO: Need = Need {
     arguments: &["--version"],
     debian_package: "skopeo",
 };
+const ARM64_COMPILER: Need = Need {
+    what: "a C compiler and a C library for arm64",
+    program: "aarch64-linux-gnu-gcc",
+    arguments: &["--version"],
+    debian_package: "crossbuild-essential-arm64",
+};
+const QEMU: Need = Need {
+    what: "QEMU's emulator of arm64 processes",
+    program: "qemu-aarch64",
+    arguments: &["--version"],
+    debian_package: "qemu-user",
+};
 
 const IP: Need = Need {
     what: "iproute2",
@@ -123,6 +135,11 @@ pub(super) fn offer_cluster() {
 pub(super) fn offer_release() {
     offer_cluster();
     offer(&[&SKOPEO]);
+}
+
+/// What builds the arm64 image and runs it on another processor, except for Rust's target.
+pub(super) fn provide_arm64() -> anyhow::Result<()> {
+    provide(&[&JDK, &MAVEN, &ARM64_COMPILER, &QEMU])
 }
 
 fn offer(wanted: &[&Need]) {

@@ -14,9 +14,9 @@ pub(crate) struct Processor {
     /// In an image.
     pub(crate) oci: &'static str,
     /// In a target of Rust.
-    pub(super) rust: &'static str,
+    rust: &'static str,
     /// What makes a static program for it.
-    pub(super) flags: &'static str,
+    pub(crate) flags: &'static str,
     elf: u16,
 }
 
@@ -53,12 +53,12 @@ impl Processor {
     }
 
     /// The variable by which Cargo is given its linker.
-    pub(super) fn linker_variable(self) -> String {
+    pub(crate) fn linker_variable(self) -> String {
         let name = format!("CARGO_TARGET_{}_LINKER", self.target());
         name.replace('-', "_").to_uppercase()
     }
 
-    pub(super) fn is_host(self) -> bool {
+    pub(crate) fn is_host(self) -> bool {
         self.rust == std::env::consts::ARCH
     }
 

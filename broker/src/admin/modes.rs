@@ -1,13 +1,13 @@
 //! Whether a consumer group pulls or pops a topic.
 //!
 //! A client asks any one broker for its queues on all of them. So a broker on which no mode is set, such as a new
-//! one, responds as the other broker groups would. It saves a topic's mode, which no tool copies. The mode of a whole
-//! group can be removed again, so that one is only repeated.
+//! one, responds as the other broker groups would. It saves a copy of a topic's mode, which no tool would bring to it.
+//! The mode of a whole group can be removed again, so that one is only repeated.
 //!
 //! **Invariant:** the other groups are asked at most once in [`FRESH_MILLIS`], and only for a client's sake. The last
-//! report of one that does not respond stays in use.
+//! report of one that does not respond stays in use. A copy follows the original for as long as that exists.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use rmq_protocol::{
@@ -19,22 +19,23 @@ use rmq_protocol::{
 use rmq_types::system::RETRY_PREFIX;
 
 use crate::{
-    config::{RequestMode, Settings},
+    config::Settings,
     features::Features,
-    new_queues::NewQueues,
     shared::{Call, Needs, Shared, Tables, change_log},
 };
 
 const FRESH_MILLIS: i64 = 5_000;
+/// How long a client's request waits for the other groups. A hung one would outlast the client's timeout of 3 s.
+const WAIT_MAX: Duration = Duration::from_millis(500);
 /// With this field, a request for the table also gets the modes of whole groups, as those of [`ALL_TOPICS`].
 const WITH_GROUPS: &str = "withGroups";
 const ALL_TOPICS: &str = "*";
 
 /// The group's mode, or else the topic's, or else the broker's default. Retry topics are pulled.
 ///
-/// `None` while another thread asks the other broker groups for the first time. Waits for peers.
+/// `None` while the other broker groups are asked for the first time. Waits for peers.
 pub(super) fn in_force(
-    features: &Features,
+    features: &Arc<Features>,
     settings: &Settings,
     asked: &QueryAssignmentRequest,
 ) -> Option<SetMessageRequestMode> {
@@ -43,6 +44,7 @@ pub(super) fn in_force(
     let group = &asked.consumer_group;
     let plain = |mode| SetMessageRequestMode {
         consumer_group: group.clone(),
+        is_copy: false,
         mode,
         pop_share_queue_num: settings.default_pop_share_queue_num.get() as i32,
         topic: topic.clone(),
@@ -54,30 +56,32 @@ pub(super) fn in_force(
     let mut of_topic = tables.modes().get(topic, group);
     if stated.is_none() {
         refresh(features);
-        let peers = features.routes.modes.lock();
-        let reports = peers.tables.as_ref()?;
-        let find = |topic: &str| {
-            let mut reports = reports.values();
-            reports.find_map(|it| it.message_request_mode_map.get(topic)?.get(group).cloned())
-        };
-        let of_group = find(ALL_TOPICS);
-        of_topic = find(topic);
-        drop(peers);
+        let of_group = reported(features, ALL_TOPICS, group)?.pop();
+        let of_peers = reported(features, topic, group)?;
+        // An original, or else this broker's copy, or else another's.
+        let candidates = of_topic.into_iter().chain(of_peers);
+        of_topic = candidates.min_by_key(|it| it.is_copy);
         if let (None, Some(mode)) = (&of_group, &of_topic) {
-            save(&features.shared, mode);
+            save_copy(&features.shared, mode);
         }
         stated = of_group.as_ref().or(of_topic.as_ref()).map(|it| it.mode);
     }
-    let mode = stated.unwrap_or(match settings.default_message_request_mode {
-        RequestMode::Pull => MessageRequestMode::Pull,
-        RequestMode::Pop => MessageRequestMode::Pop,
-    });
+    let mode = stated.unwrap_or(settings.default_message_request_mode.into());
     // The topic's entry also says how many members share a queue.
     let agreeing = of_topic.filter(|it| it.mode == mode);
     Some(agreeing.unwrap_or_else(|| plain(mode)))
 }
 
-fn refresh(features: &Features) {
+/// The entries of the other broker groups; `None` until they have been asked.
+fn reported(features: &Features, topic: &str, group: &str) -> Option<Vec<SetMessageRequestMode>> {
+    let peers = features.routes.modes.lock();
+    let tables = peers.tables.values();
+    let entries = tables.filter_map(|it| it.message_request_mode_map.get(topic)?.get(group));
+    peers.is_known.then(|| entries.cloned().collect())
+}
+
+/// Begins a round of requests if one is due. After [`WAIT_MAX`], the round continues in the background.
+fn refresh(features: &Arc<Features>) {
     let shared = &features.shared;
     let now = shared.steady();
     {
@@ -90,32 +94,50 @@ fn refresh(features: &Features) {
         }
         peers.asked_at = Some(now);
     }
-    let cluster = &NewQueues::new(Arc::clone(shared));
-    let masters = shared.process.block_on(cluster.masters());
+    let features = Arc::clone(features);
+    shared.process.block_on(async {
+        let round = tokio::spawn(async move { ask_peers(&features).await });
+        _ = tokio::time::timeout(WAIT_MAX, round).await;
+    });
+}
+
+async fn ask_peers(features: &Features) {
+    let cluster = &features.orders.groups;
+    let masters = cluster.masters().await;
     let requests = masters.iter().flatten().map(|(name, master)| async move {
         let request = Command::request(request_code::GET_ALL_MESSAGE_REQUEST_MODE);
         let request = request.with_ext(WITH_GROUPS, "true");
         let response = cluster.call(master.as_deref()?, request).await?;
         let table = MessageRequestModes::from_json(&response.body).ok()?;
-        Some((name.clone(), table))
+        // At once, so that a hung group does not hold back the reports of the others.
+        let mut peers = features.routes.modes.lock();
+        peers.tables.insert(name.clone(), table);
+        Some(())
     });
-    let reports = shared.process.block_on(join_all(requests));
+    join_all(requests).await;
     let mut peers = features.routes.modes.lock();
-    let tables = peers.tables.get_or_insert_default();
-    tables.retain(|name, _| masters.as_ref().is_none_or(|it| it.contains_key(name)));
-    tables.extend(reports.into_iter().flatten());
+    peers.is_known = true;
+    if let Some(masters) = &masters {
+        peers.tables.retain(|name, _| masters.contains_key(name));
+    }
 }
 
 /// Lets a mode outlast the broker group that it came from.
-fn save(shared: &Shared, mode: &SetMessageRequestMode) {
+fn save_copy(shared: &Shared, mode: &SetMessageRequestMode) {
     let tables = &shared.tables;
-    if shared.role.refuses(Needs::Master).is_some()
+    let copy = SetMessageRequestMode {
+        is_copy: true,
+        ..mode.clone()
+    };
+    let saved = tables.modes().get(&mode.topic, &mode.consumer_group);
+    if saved.as_ref() == Some(&copy)
+        || shared.role.refuses(Needs::Master).is_some()
         || !tables.topics().contains(&mode.topic)
         || !tables.groups().contains(&mode.consumer_group)
     {
         return;
     }
-    match tables.modes().set_if_absent(mode.clone()) {
+    match tables.modes().set_copy(copy) {
         Ok(()) => _ = change_log::replicate(shared),
         Err(error) => tracing::warn!(%error, "cannot save a consumer group's mode; will retry"),
     }

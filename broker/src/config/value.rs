@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use rmq_protocol::body::MessageRequestMode;
+
 macro_rules! choice {
     ($(#[$doc:meta])* $name:ident { $($variant:ident = $text:literal),* }) => {
         $(#[$doc])*
@@ -30,6 +32,16 @@ choice! {
     /// How a group's queues are handed out when nobody said so per topic.
     RequestMode { Pull = "PULL", Pop = "POP" }
 }
+
+impl From<RequestMode> for MessageRequestMode {
+    fn from(mode: RequestMode) -> Self {
+        match mode {
+            RequestMode::Pull => Self::Pull,
+            RequestMode::Pop => Self::Pop,
+        }
+    }
+}
+
 choice! {
     /// What gives way when the volume fills with log that is not archived.
     WhenFull { Gap = "Gap", RefuseSends = "RefuseSends" }

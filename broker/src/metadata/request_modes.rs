@@ -67,14 +67,14 @@ impl RequestModes {
         })
     }
 
-    /// Sets a mode unless one is set; waits for the disk.
-    pub(crate) fn set_if_absent(&self, mode: SetMessageRequestMode) -> Result<(), PersistError> {
+    /// Saves another broker group's mode as a copy, unless somebody has set one here; waits for the disk.
+    pub(crate) fn set_copy(&self, mode: SetMessageRequestMode) -> Result<(), PersistError> {
         self.edit(|next| {
-            next.message_request_mode_map
-                .entry(mode.topic.clone())
-                .or_default()
-                .entry(mode.consumer_group.clone())
-                .or_insert(mode);
+            let topics = &mut next.message_request_mode_map;
+            let groups = topics.entry(mode.topic.clone()).or_default();
+            if groups.get(&mode.consumer_group).is_none_or(|it| it.is_copy) {
+                groups.insert(mode.consumer_group.clone(), mode);
+            }
         })
     }
 

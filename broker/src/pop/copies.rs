@@ -120,7 +120,7 @@ fn prepare(shared: &Shared, cell: &Cell, copy: Copy) -> Result<Ready, Copied> {
     let is_for_pull = config.mode() == Some(MessageRequestMode::Pull)
         && !shares_first_form(&shared.tables, place);
     let rule = RetryRule {
-        max: retries_of(&config).filter(|_| counts),
+        max: retries_of(shared, &config, place).filter(|_| counts),
         v2: shared.settings.get().enable_retry_topic_v2 && !is_for_pull,
     };
     let before = u32::try_from(record.reconsume_times).unwrap_or(0);
@@ -152,10 +152,14 @@ fn prepare(shared: &Shared, cell: &Cell, copy: Copy) -> Result<Ready, Copied> {
 
 /// When its own last attempt fails, Java's pop consumer acknowledges the message. By default it has the same limit as
 /// the group, which must therefore stop one attempt earlier to get a dead letter.
-fn retries_of(config: &SubscriptionGroupConfig) -> Option<u32> {
+fn retries_of(shared: &Shared, config: &SubscriptionGroupConfig, place: &Place) -> Option<u32> {
     const JAVA_RETRIES: u32 = 16;
+    let modes = shared.tables.modes();
+    let of_topic = || Some(modes.get(place.topic.as_str(), place.group.as_str())?.mode);
+    let of_broker = shared.settings.get().default_message_request_mode.into();
+    let mode = config.mode().or_else(of_topic).unwrap_or(of_broker);
     match retry_max(config.retry_max_times)? {
-        JAVA_RETRIES if config.mode() == Some(MessageRequestMode::Pop) => Some(JAVA_RETRIES - 1),
+        JAVA_RETRIES if mode == MessageRequestMode::Pop => Some(JAVA_RETRIES - 1),
         other => Some(other),
     }
 }

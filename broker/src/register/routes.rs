@@ -45,8 +45,10 @@ struct Kept {
 pub(crate) struct PeerModes {
     /// When the last round of requests began, on the steady clock.
     pub(crate) asked_at: Option<Timestamp>,
-    /// By broker group; `None` until the first round has ended.
-    pub(crate) tables: Option<BTreeMap<String, MessageRequestModes>>,
+    /// Whether a round has ended.
+    pub(crate) is_known: bool,
+    /// By broker group.
+    pub(crate) tables: BTreeMap<String, MessageRequestModes>,
 }
 
 /// The answers kept.

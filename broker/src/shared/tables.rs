@@ -158,7 +158,8 @@ impl Tables {
             return None;
         }
         let of_group = self.groups().get(group).and_then(|it| it.mode());
-        of_group.or_else(|| Some(self.modes.get(topic, group)?.mode))
+        let of_topic = || self.modes.get(topic, group).filter(|it| !it.is_copy);
+        of_group.or_else(|| Some(of_topic()?.mode))
     }
 
     /// Whether the files of the tables can be written.

@@ -43,8 +43,8 @@ impl TestBroker {
             .await
     }
 
-    /// What a member of `G` is told to do.
-    async fn assigned_mode(&self, topic: &str) -> MessageRequestMode {
+    /// What a member of `G` is told to do, unless it is told to keep what it has.
+    async fn assigned_mode(&self, topic: &str) -> Option<MessageRequestMode> {
         self.beat("a", "G", &[topic]).await;
         let body =
             json!({"clientId": "a", "consumerGroup": "G", "topic": topic, "strategyName": "AVG"});
@@ -52,7 +52,16 @@ impl TestBroker {
             .ask_body(code::QUERY_ASSIGNMENT, body.to_string())
             .await);
         let body = QueryAssignmentResponse::from_json(&response.body).unwrap();
-        body.message_queue_assignments.unwrap()[0].mode
+        Some(body.message_queue_assignments?[0].mode)
+    }
+
+    /// Waits for a mode that depends on what other broker groups report.
+    async fn await_mode(&self, topic: &str, mode: MessageRequestMode) {
+        self.let_pass(Duration::from_secs(5));
+        eventually("the mode is assigned", async || {
+            self.assigned_mode(topic).await == Some(mode)
+        })
+        .await;
     }
 
     /// Pops the only message of `T`, returns to pull, and lets it come again in `retry_topic`.
@@ -72,7 +81,7 @@ async fn a_groups_mode_covers_later_topics_and_counts_over_a_topics_until_it_is_
     let mut broker = TestBroker::to_pop(1, "").await;
     ok(broker.set_topic_mode(Pop).await);
     ok(broker.set_group_mode(Some(Pull)).await);
-    assert_eq!(broker.assigned_mode("T").await, Pull);
+    assert_eq!(broker.assigned_mode("T").await, Some(Pull));
     refused(
         &broker.set_topic_mode(Pop).await,
         response_code::INVALID_PARAMETER,
@@ -85,12 +94,12 @@ async fn a_groups_mode_covers_later_topics_and_counts_over_a_topics_until_it_is_
     broker.restart().await;
     broker.topic("later", 1).await;
     broker.topic("%RETRY%G", 1).await;
-    assert_eq!(broker.assigned_mode("later").await, Pop);
-    assert_eq!(broker.assigned_mode("%RETRY%G").await, Pull);
+    assert_eq!(broker.assigned_mode("later").await, Some(Pop));
+    assert_eq!(broker.assigned_mode("%RETRY%G").await, Some(Pull));
 
     ok(broker.set_group_mode(None).await);
-    assert_eq!(broker.assigned_mode("later").await, Pull);
-    assert_eq!(broker.assigned_mode("T").await, Pop);
+    broker.await_mode("later", Pull).await;
+    assert_eq!(broker.assigned_mode("T").await, Some(Pop));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -118,18 +127,36 @@ async fn a_broker_that_joins_assigns_as_the_others_do() {
     let mut old = TestBroker::to_pop(1, &lines("old")).await;
     ok(old.set_group_mode(Some(Pop)).await);
     let mut new = TestBroker::to_pop(1, &lines("new")).await;
-    assert_eq!(new.assigned_mode("T").await, Pop);
+    new.await_mode("T", Pop).await;
 
     ok(old.set_group_mode(None).await);
-    new.let_pass(Duration::from_secs(5));
-    assert_eq!(new.assigned_mode("T").await, Pull);
+    new.await_mode("T", Pull).await;
 
-    ok(old.set_topic_mode(Pop).await);
-    new.let_pass(Duration::from_secs(5));
-    assert_eq!(new.assigned_mode("T").await, Pop);
+    for mode in [Pop, Pull, Pop] {
+        ok(old.set_topic_mode(mode).await);
+        new.await_mode("T", mode).await;
+    }
     old.stop().await;
     new.restart().await;
-    assert_eq!(new.shared().tables.stated_mode("T", "G"), Some(Pop));
+    new.await_mode("T", Pop).await;
+
+    let newest = TestBroker::to_pop(1, &lines("newest")).await;
+    newest.await_mode("T", Pop).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copied_mode_never_replaces_one_that_was_set_on_the_broker() {
+    let folder = TempDir::new().unwrap();
+    let io = IoThreads::start(1, "names").unwrap();
+    let names = name_server(&io, folder.path(), 0);
+    let lines = |name| format!("namesrvAddr={}\nbrokerName={name}", names.local_addr());
+    let old = TestBroker::to_pop(1, &lines("old")).await;
+    ok(old.set_topic_mode(Pop).await);
+    let new = TestBroker::to_pop(1, &lines("new")).await;
+    new.await_mode("T", Pop).await;
+    ok(new.set_topic_mode(Pull).await);
+    new.let_pass(Duration::from_secs(5));
+    assert_eq!(new.assigned_mode("T").await, Some(Pull));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -194,8 +221,17 @@ async fn a_mode_never_puts_retries_into_the_topic_of_another_group() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn under_pop_a_message_is_a_dead_letter_before_javas_client_would_drop_it() {
-    let broker = TestBroker::to_pop(1, "").await;
-    ok(broker.set_group_mode(Some(Pop)).await);
+    let by_group = TestBroker::to_pop(1, "").await;
+    ok(by_group.set_group_mode(Some(Pop)).await);
+    let by_topic = TestBroker::to_pop(1, "").await;
+    ok(by_topic.set_topic_mode(Pop).await);
+    let by_default = TestBroker::to_pop(1, "defaultMessageRequestMode=POP").await;
+    for broker in [by_group, by_topic, by_default] {
+        fifteenth_retry_is_the_last(&broker).await;
+    }
+}
+
+async fn fifteenth_retry_is_the_last(broker: &TestBroker) {
     let mut header = super::fixture::send_header(("T", 0));
     header.reconsume_times = 14.into();
     ok(broker.send_as(&header, "poison").await);

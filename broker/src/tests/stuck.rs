@@ -142,6 +142,33 @@ async fn a_new_member_is_not_blamed_for_the_time_before_it_but_a_crash_loop_is_s
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn those_who_remain_get_time_to_take_over_the_queue_of_a_member_that_has_left() {
+    let broker = TestBroker::to_pop(1, "").await;
+    send_tagged(&broker, &["red"]).await;
+    let _remains = member(&broker, "remains", "*").await;
+    let leaves = member(&broker, "leaves", "*").await;
+    ok(broker.call_as(&leaves, commit(0)).await);
+    assert!(after_a_minute(&broker, async |_| {}).await.queues[0].still_millis >= 60_000);
+    drop(leaves);
+    eventually("the member has left", async || {
+        facts(&broker).await.members == 1
+    })
+    .await;
+    assert!(facts(&broker).await.queues[0].still_millis < 60_000);
+    assert!(after_a_minute(&broker, async |_| {}).await.queues[0].still_millis >= 60_000);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_seeks_back_behind_its_last_pop_has_a_backlog() {
+    let broker = TestBroker::to_pop(1, "").await;
+    send_tagged(&broker, &["red"]).await;
+    broker.ack_all(&broker.pop(&ASK).await).await;
+    assert!(!facts(&broker).await.has_backlog);
+    ok(broker.call(commit(0)).await);
+    assert!(facts(&broker).await.has_backlog);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_queue_that_takes_sends_but_is_no_read_queue_is_reported() {
     let broker = TestBroker::to_pop(1, "").await;
     let topic = TopicConfig {

@@ -72,6 +72,10 @@ fn light_waited_millis(features: &Features, group: &str) -> i64 {
     lags.map(|lag| lag.millis).max().unwrap_or(0)
 }
 
+fn is_notable(how: &TopicFacts) -> bool {
+    how.pops_time_out || how.other_mode_millis + how.unordered_millis > 0
+}
+
 fn facts_of(features: &Features, group: &str) -> GroupFacts {
     let shared = &features.shared;
     let watched_millis = sample::resume(shared);
@@ -103,7 +107,7 @@ fn facts_of(features: &Features, group: &str) -> GroupFacts {
                 && features.pops.time_out_repeatedly(&topic, group),
             topic,
         };
-        if how.pops_time_out || how.other_mode_millis + how.unordered_millis > 0 {
+        if is_notable(&how) || how.mode.is_some() {
             facts.topics.push(how);
         }
     }
@@ -111,6 +115,7 @@ fn facts_of(features: &Features, group: &str) -> GroupFacts {
         .queues
         .sort_by_key(|it| it.still_millis < GroupFacts::NOTABLE_MILLIS);
     facts.queues.truncate(LISTED_MAX);
+    facts.topics.sort_by_key(|it| !is_notable(it));
     facts.topics.truncate(LISTED_MAX);
     facts.catching_up.sort();
     facts.catching_up.dedup();

@@ -1,6 +1,6 @@
 //! Samples of where the groups are in their queues.
 //!
-//! **Invariant:** a sample reads only memory, and holds no lock for longer than one group takes.
+//! **Invariant:** a sample reads only memory, and takes its locks anew for each group.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -101,6 +101,8 @@ pub(super) fn of_group(features: &Features, group: &str) -> Vec<(String, TopicSa
     let consume_type = online.as_ref().map(|it| it.consume_type);
     let pushes = consume_type == Some(ConsumeType::ConsumePassively);
     let pushes_unordered = pushes && !shared.sessions.locks().is_held(shared.steady(), group);
+    let members = online.iter().flat_map(|it| &it.members);
+    let members: Arc<BTreeSet<u64>> = Arc::new(members.map(|it| it.channel.id().0).collect());
     let subscribed = online.map(|it| it.subscriptions).unwrap_or_default();
     let mut topics: BTreeSet<_> = subscribed.keys().cloned().collect();
     topics.extend(shared.tables.offsets().topics_of(group));
@@ -122,7 +124,7 @@ pub(super) fn of_group(features: &Features, group: &str) -> Vec<(String, TopicSa
                 .attributes
                 .get("message.type")
                 .is_some_and(|it| it == "FIFO"),
-            is_online: consume_type.is_some(),
+            members: Arc::clone(&members),
             was_popped,
             was_popped_unordered,
             pushes_unordered,
@@ -132,15 +134,18 @@ pub(super) fn of_group(features: &Features, group: &str) -> Vec<(String, TopicSa
     samples.collect()
 }
 
-/// The queues that a group pops. It may have changed to pulling and gone further in others.
+/// The queues that a group pops. In others it may have changed to pulling, and moved its offset either way.
 pub(super) fn popped(features: &Features, topic: &str, group: &str) -> BTreeMap<u32, PoppedQueue> {
-    // Read first, because pops move both.
-    let committed = features.shared.tables.offsets().of_group(topic, group);
     let mut popped = features.pops.popped_queues(topic, group);
-    popped.retain(|id, it| {
-        let furthest = if it.is_ordered { it.head } else { it.next };
-        committed.get(&(*id as i32)) <= Some(&furthest)
-    });
+    if !popped.is_empty() {
+        // A pop in between makes its queue count as pulled for one sample, which does no harm because it moves.
+        let committed = features.shared.tables.offsets().of_group(topic, group);
+        popped.retain(|id, it| {
+            let furthest = if it.is_ordered { it.head } else { it.next };
+            let offset = committed.get(&(*id as i32));
+            offset.is_none_or(|offset| (it.committed..=furthest).contains(offset))
+        });
+    }
     popped
 }
 

@@ -84,6 +84,8 @@ impl Cell {
 /// A queue that a group has popped.
 #[derive(Clone, Debug)]
 pub(crate) struct PoppedQueue {
+    /// The offset that its pops have given the group.
+    pub(crate) committed: i64,
     /// The first unfinished offset.
     pub(crate) oldest: i64,
     /// The first offset that was not delivered.
@@ -99,12 +101,13 @@ impl Pops {
         let cells = self.cells.of_group(stored, group);
         let popped = cells.iter().filter_map(|cell| {
             let state = &mut *cell.lock();
-            state.queue.committed()?;
+            let committed = state.queue.committed()?;
             state.signs.forget_finished(&state.queue);
             let (held, holder) = state.signs.held.clone().unzip();
             let blocking = state.queue.unacked_in_order().next().map(|it| it.offset);
             let next = state.queue.next();
             let queue = PoppedQueue {
+                committed: committed.get() as i64,
                 oldest: state.queue.oldest_unfinished().get() as i64,
                 next: next.get() as i64,
                 head: blocking.or(held).unwrap_or(next).get() as i64,

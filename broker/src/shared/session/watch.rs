@@ -5,7 +5,10 @@
 //! **Invariant:** it holds only what this master has seen in its present term, and at most one entry of each kind for
 //! a queue that an existing group reads.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
 
 use rmq_protocol::body::MessageRequestMode;
 use rmq_types::Timestamp;
@@ -41,7 +44,8 @@ pub(crate) struct TopicSample {
     pub queues: BTreeMap<u32, QueueSample>,
     pub mode: Option<MessageRequestMode>,
     pub is_fifo: bool,
-    pub is_online: bool,
+    /// The connections of the group's members.
+    pub members: Arc<BTreeSet<u64>>,
     /// Since the last sample.
     pub was_popped: bool,
     pub was_popped_unordered: bool,
@@ -65,6 +69,13 @@ impl Backlog {
     fn start_afresh(&mut self, now: Timestamp) {
         if self.fresh_starts < FRESH_STARTS_MAX {
             self.fresh_starts += 1;
+            self.still_since = now;
+        }
+    }
+
+    /// The members that remain need a rebalance to take the queue. The one that does counts as the fresh start.
+    fn await_successor(&mut self, now: Timestamp) {
+        if self.fresh_starts < FRESH_STARTS_MAX {
             self.still_since = now;
         }
     }
@@ -97,6 +108,8 @@ pub(crate) struct Committer {
     changed_at: Timestamp,
     /// How often the connection has changed without a pause.
     changes: u8,
+    /// At the last sample.
+    was_member: bool,
 }
 
 impl Committer {
@@ -136,11 +149,12 @@ pub(crate) struct TopicWatch {
 
 impl TopicWatch {
     fn advance(&mut self, now: Timestamp, topic: &TopicSample) {
+        let is_online = !topic.members.is_empty();
         self.backlogs.retain(|id, _| topic.queues.contains_key(id));
         for (&id, &sample) in &topic.queues {
             if let Some(backlog) = self.backlogs.get_mut(&id) {
                 backlog.advance(now, sample);
-                if topic.is_online && !self.was_online {
+                if is_online && !self.was_online {
                     backlog.start_afresh(now);
                 }
             } else if sample.oldest < sample.end {
@@ -156,10 +170,21 @@ impl TopicWatch {
         }
         self.backlogs
             .retain(|_, it| it.sample.oldest < it.sample.end || it.passed.is_some());
+        for (id, committer) in &mut self.committers {
+            let is_member = topic.members.contains(&committer.connection);
+            let has_left = committer.was_member && !is_member;
+            committer.was_member = is_member;
+            if has_left
+                && is_online
+                && let Some(backlog) = self.backlogs.get_mut(id)
+            {
+                backlog.await_successor(now);
+            }
+        }
         self.committers
             .retain(|_, it| now.since(it.at) <= COMMITTER_KEPT_MILLIS);
 
-        self.was_online = topic.is_online;
+        self.was_online = is_online;
         let is_pulled = self.committers.values().any(|it| it.is_active(now));
         if std::mem::replace(&mut self.mode, topic.mode) != topic.mode {
             self.other_mode = Episode::default();
@@ -172,6 +197,24 @@ impl TopicWatch {
         if topic.is_fifo && (topic.was_popped_unordered || is_pulled && topic.pushes_unordered) {
             self.unordered.note(now);
         }
+    }
+
+    fn note_commit(&mut self, now: Timestamp, queue: u32, connection: u64) {
+        let first = Committer {
+            connection,
+            at: now,
+            previous: connection,
+            changed_at: now,
+            changes: 0,
+            was_member: false,
+        };
+        let committer = self.committers.entry(queue).or_insert(first);
+        if committer.connection != connection
+            && let Some(backlog) = self.backlogs.get_mut(&queue)
+        {
+            backlog.start_afresh(now);
+        }
+        committer.commit(now, connection);
     }
 
     fn is_empty(&self, now: Timestamp) -> bool {
@@ -239,22 +282,14 @@ impl Watch {
         (topic, group, queue): (&str, &str, u32),
         connection: u64,
     ) {
-        let topics = self.groups.entry(group.to_owned()).or_default();
-        let watch = topics.entry(topic.to_owned()).or_default();
-        let first = Committer {
-            connection,
-            at: now,
-            previous: connection,
-            changed_at: now,
-            changes: 0,
-        };
-        let committer = watch.committers.entry(queue).or_insert(first);
-        if committer.connection != connection
-            && let Some(backlog) = watch.backlogs.get_mut(&queue)
-        {
-            backlog.start_afresh(now);
+        // Clients commit every queue every 5 s, so the usual case allocates nothing.
+        if let Some(watch) = self.groups.get_mut(group).and_then(|it| it.get_mut(topic)) {
+            watch.note_commit(now, queue, connection);
+        } else {
+            let topics = self.groups.entry(group.to_owned()).or_default();
+            let watch = topics.entry(topic.to_owned()).or_default();
+            watch.note_commit(now, queue, connection);
         }
-        committer.commit(now, connection);
     }
 
     pub(crate) fn of_group(&self, group: &str) -> GroupWatch {

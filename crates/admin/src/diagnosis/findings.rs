@@ -82,6 +82,7 @@ const fn opening(reason: Reason) -> &'static str {
             "Unread messages of these topics are in the last quarter of their retention"
         }
         Reason::NotOrderly => "The group reads these FIFO topics out of order",
+        Reason::ModesDiffer => "Some broker groups assign pull for these topics, and others pop",
         Reason::ModeIgnored => "The group's mode is not followed",
     }
 }

@@ -33,13 +33,15 @@ pub enum Reason {
     ExpiringSoon,
     /// It reads a FIFO topic out of order.
     NotOrderly,
+    /// One broker group assigns pull, and another pop.
+    ModesDiffer,
     /// A client pulls although the mode is pop, or the reverse.
     ModeIgnored,
 }
 
 impl Reason {
     /// All of them, in order.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Forbidden,
         Self::MemoryBound,
         Self::NoMembers,
@@ -54,6 +56,7 @@ impl Reason {
         Self::Throttled,
         Self::ExpiringSoon,
         Self::NotOrderly,
+        Self::ModesDiffer,
         Self::ModeIgnored,
     ];
 
@@ -75,6 +78,7 @@ impl Reason {
             Self::Throttled => "Throttled",
             Self::ExpiringSoon => "ExpiringSoon",
             Self::NotOrderly => "NotOrderly",
+            Self::ModesDiffer => "ModesDiffer",
             Self::ModeIgnored => "ModeIgnored",
         }
     }
@@ -99,6 +103,7 @@ impl Reason {
             Self::Throttled => "A quota holds the group back",
             Self::ExpiringSoon => "Unread messages will soon expire",
             Self::NotOrderly => "A FIFO topic is read out of order",
+            Self::ModesDiffer => "The broker groups disagree on the group's mode",
             Self::ModeIgnored => "A client ignores the group's mode",
         }
     }
@@ -146,6 +151,9 @@ impl Reason {
             Self::ExpiringSoon => "Raise the topic's retention, and start or add consumers.",
             Self::NotOrderly => {
                 "Make the group ordered if it has gRPC consumers, and give remoting consumers an orderly listener."
+            }
+            Self::ModesDiffer => {
+                "Set the mode again while all broker groups run. With mqadmin, name the whole cluster with -c."
             }
             Self::ModeIgnored => {
                 "Change the mode or the client. Only Java's 5.x push consumer with setClientRebalance(false) and a concurrent listener follows the mode; gRPC consumers always pop."

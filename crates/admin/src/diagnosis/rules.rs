@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeMap, slice};
 
+use itertools::Itertools as _;
 use rmq_protocol::body::{
     GroupFacts, MessageRequestMode, QueueFacts, Setback, SetbackKind, Subscriptions,
 };
@@ -104,7 +105,9 @@ impl Group<'_> {
             if how.other_mode_millis < PATIENCE_MILLIS {
                 continue;
             }
-            if how.mode == Some(MessageRequestMode::Pop) {
+            if self.modes_differ(topic) {
+                self.found.add(Reason::ModesDiffer, topic, &[]);
+            } else if how.mode == Some(MessageRequestMode::Pop) {
                 pullers
                     .entry(topic)
                     .or_default()
@@ -119,6 +122,12 @@ impl Group<'_> {
             let item = format!("{topic} is pulled{by}{}", names(&clients));
             self.found.add(Reason::ModeIgnored, &item, &clients);
         }
+    }
+
+    fn modes_differ(&self, topic: &str) -> bool {
+        let reports = self.everywhere.iter().flat_map(|it| &it.topics);
+        let of_topic = reports.filter(|it| it.topic == topic);
+        !of_topic.filter_map(|it| it.mode).all_equal()
     }
 
     fn check_broker(&mut self, broker: &str, facts: &GroupFacts) {

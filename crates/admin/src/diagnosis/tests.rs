@@ -129,6 +129,15 @@ fn example(reason: Reason) -> (Edit, &'static str) {
         ),
         Reason::ExpiringSoon => (|it| moving(it).queues[0].retention_percent = 75, "orders"),
         Reason::NotOrderly => (|it| topic(it).unordered_millis = MINUTE, "orders"),
+        Reason::ModesDiffer => (
+            |it| {
+                let mut elsewhere = topic(it).clone();
+                elsewhere.mode = Some(MessageRequestMode::Pull);
+                elsewhere.other_mode_millis = MINUTE;
+                it.topics.push(elsewhere);
+            },
+            "orders",
+        ),
         Reason::ModeIgnored => (
             |it| topic(it).other_mode_millis = MINUTE,
             "orders is pulled by c1",

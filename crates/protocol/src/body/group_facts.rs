@@ -31,7 +31,7 @@ pub struct GroupFacts {
     pub catching_up: Vec<String>,
     /// The same for pops, which name no client.
     pub pops_catch_up: bool,
-    /// The topics that are not read as intended.
+    /// The topics that are not read as intended, and then those whose mode is set.
     pub topics: Vec<TopicFacts>,
     /// The queues that have lagged for [`Self::NOTABLE_MILLIS`]. Of very many, those that stand still come first.
     pub queues: Vec<QueueFacts>,

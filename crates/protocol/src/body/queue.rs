@@ -99,6 +99,9 @@ pub struct MessageQueueAssignment {
 pub struct SetMessageRequestMode {
     /// The group.
     pub consumer_group: String,
+    /// Ours: the broker took this entry from another broker group, and follows that group's changes.
+    #[serde(rename = "rmqCopied", skip_serializing_if = "std::ops::Not::not")]
+    pub is_copy: bool,
     /// The mode.
     pub mode: MessageRequestMode,
     /// How many further clients share a queue under pop.

@@ -125,6 +125,18 @@ const TESTS: &[(&str, Play)] = &[
         it.grpc("push")?;
         it.expect(&[Reason::ModeIgnored], "TOPIC is popped")
     }),
+    (
+        "broker groups that disagree on the mode are blamed, and no client",
+        |it| {
+            it.mqadmin("setConsumeMode -c stuck -t TOPIC -g GROUP -m PULL")?;
+            let master = it.one_master()?;
+            it.mqadmin(&format!(
+                "setConsumeMode -b {master} -t TOPIC -g GROUP -m POP"
+            ))?;
+            it.java("push")?;
+            it.expect(&[Reason::ModesDiffer], ": TOPIC")
+        },
+    ),
     ("a missing permission is named", |it| {
         it.user = WITHOUT_TOPICS;
         it.java("push")?;
@@ -194,6 +206,16 @@ const TESTS: &[(&str, Play)] = &[
         it.grpc("retry")?;
         it.expect_healthy(100..)
     }),
+    (
+        "healthy: a gRPC group that waits for the hour that its retry delays ask for",
+        |it| {
+            it.admin("group create GROUP --retry-delays 1h")?;
+            it.grpc("retry")?;
+            let report = it.expect_healthy(..1)?;
+            anyhow::ensure!(it.declined()? >= 100, "too few messages await a retry");
+            Ok(report)
+        },
+    ),
     (
         "healthy: a Java group that pops and retries every message",
         |it| {

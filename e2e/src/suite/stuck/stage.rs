@@ -11,6 +11,7 @@ use anyhow::Context as _;
 use rmq_admin::Reason;
 use serde::Deserialize;
 use std::fmt::Write as _;
+use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -160,7 +161,21 @@ impl<'a> Scene<'a> {
     /// Runs mqadmin as the test's user.
     pub(super) fn mqadmin(&self, line: &str) -> anyhow::Result<String> {
         let mut jobs = self.stage.jobs();
-        jobs.mqadmin(&self.stage.name_servers, &login(self.user), line)
+        jobs.mqadmin(
+            &self.stage.name_servers,
+            &login(self.user),
+            &self.filled(line),
+        )
+    }
+
+    /// The address of one broker group's master.
+    pub(super) fn one_master(&self) -> anyhow::Result<String> {
+        let route = self.mqadmin("topicRoute -t TOPIC")?;
+        let mut quoted = route.split('"');
+        let address = quoted.find(|it| it.parse::<SocketAddr>().is_ok());
+        Ok(address
+            .with_context(|| format!("no master in {route}"))?
+            .to_owned())
     }
 
     /// Gives the test an empty topic in place of the steady one.
@@ -203,6 +218,11 @@ impl<'a> Scene<'a> {
     /// How many messages the members in the shared processes have consumed.
     pub(super) fn consumed(&self) -> anyhow::Result<usize> {
         Ok(self.stage.jobs().progress(&self.group)?.done.len())
+    }
+
+    /// How many messages they have declined.
+    pub(super) fn declined(&self) -> anyhow::Result<usize> {
+        Ok(self.stage.jobs().progress(&self.group)?.declined.len())
     }
 
     pub(super) fn await_report(

@@ -329,6 +329,7 @@ fn lock(only_this_broker: bool) -> LockBatchRequest {
 fn queues() -> Vec<Body> {
     let mode = SetMessageRequestMode {
         consumer_group: text("cg"),
+        is_copy: false,
         mode: MessageRequestMode::Pop,
         pop_share_queue_num: 2,
         topic: text("TopicTest"),

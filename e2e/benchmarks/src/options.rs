@@ -1,6 +1,6 @@
 //! The options of all scenarios.
 
-use crate::results::{BASELINE, FLOOR, JAVA, KAFKA, NATS, OURS};
+use crate::results::{BASELINE, EARLIER, FLOOR, JAVA, KAFKA, NATS, OURS};
 use crate::turns::{Priority, Turns, Window};
 use anyhow::Context as _;
 use std::path::PathBuf;
@@ -110,6 +110,10 @@ pub(crate) enum Output {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum System {
     Ours,
+    /// Ours with a single I/O thread
+    OneThread,
+    /// Release 0.3.0, or the binary in E2E_RELEASE_0_3_BIN
+    Release,
     /// Release 0.2.0, or the binary in E2E_FORMAT_3_BIN
     Baseline,
     /// Only the work that no broker could skip
@@ -123,6 +127,8 @@ impl System {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Ours => OURS,
+            Self::OneThread => "one I/O thread",
+            Self::Release => EARLIER,
             Self::Baseline => BASELINE,
             Self::Floor => FLOOR,
             Self::Java => JAVA,

@@ -7,6 +7,7 @@ mod floor;
 mod kafka;
 mod load;
 mod nats;
+mod plan;
 mod rocketmq;
 mod servers;
 pub(crate) mod threads;
@@ -14,61 +15,26 @@ pub(crate) mod threads;
 use crate::options::{Options, System};
 use crate::record::Record;
 use crate::results::{Figure, HIGHEST, OURS, Row, Series};
-use crate::row::Goal;
 use load::Load;
+use plan::{Clients, Plan, goals};
 use servers::Servers;
 use std::time::Duration;
 
-pub(crate) const NAMES: [&str; 4] = [GROUP, SECURED, UNBATCHED, LIMITED];
-/// Plaintext, with default clients. The others have TLS and credentials.
-const GROUP: &str = "group";
-const SECURED: &str = "secured: production set-up";
-const UNBATCHED: &str = "unbatched: secured, with the default producer";
-const LIMITED: &str = "containers: half a core and 256 MiB";
+pub(crate) use plan::NAMES;
+
 /// Fixed rates end at this share of a system's highest rate, beyond which latency only measures a queue.
 const SHARE_MAX: f64 = 0.9;
 
-/// A scenario's systems, and its rates, of which 0 is idle.
-fn plan(name: &str) -> (&'static [System], &'static [u32]) {
-    use System::{Baseline, Floor, Java, Kafka, Nats, Ours};
-    match name {
-        GROUP => (&[Ours, Java, Floor, Baseline], &[5000, 500, 0]),
-        SECURED => (&[Ours, Java, Kafka, Nats], &[2500, 10_000, 20_000, 40_000]),
-        UNBATCHED => (&[Ours, Java], &[5000]),
-        _ => (&[Ours, Java, Kafka, Nats], &[10_000]),
-    }
-}
-
-/// The goals of ours against another system, at a fixed rate or else at the highest.
-fn goals(name: &str, other: System, rate: Option<u32>) -> Vec<Goal> {
-    use Figure::{
-        CorePercent, CpuMicrosPerMessage as Cpu, MessagesPerSecond, P50Micros, P99Micros,
-        P999Micros,
-    };
-    let with_tails = |cpu| vec![Cpu.goal(cpu), P99Micros.goal(1.0), P999Micros.goal(1.0)];
-    match (name, other, rate) {
-        (GROUP, System::Baseline, Some(0)) => vec![CorePercent.goal(0.25)],
-        (LIMITED, ..) | (_, _, Some(0)) => Vec::new(),
-        (GROUP, System::Java, Some(..=500)) => vec![Cpu.goal(0.2)],
-        (GROUP, System::Java, _) => vec![Cpu.goal(1.0 / 3.0)],
-        (GROUP, System::Floor, _) => vec![Cpu.goal(1.5)],
-        (GROUP, ..) => vec![P50Micros.goal(1.0), P99Micros.goal(1.0)],
-        (_, System::Java, None) => vec![MessagesPerSecond.goal(3.0)],
-        (_, _, None) => vec![MessagesPerSecond.goal(1.0)],
-        (_, System::Java, _) => with_tails(0.125),
-        _ => with_tails(1.0 / 3.0),
-    }
-}
-
 pub(crate) fn measure(name: &str, options: &Options, record: &mut Record) -> anyhow::Result<()> {
-    let systems = plan(name).0;
+    let plan = Plan::of(name);
+    let systems = plan.systems;
     for &system in systems.iter().filter(|it| options.wants(**it)) {
-        let mut servers = Servers::new(name != GROUP, name == LIMITED)?;
+        let mut servers = Servers::new(plan.is_secured, plan.is_limited)?;
         let mut found = Found::default();
-        if let Err(error) = run(name, system, &mut servers, options, &mut found) {
+        if let Err(error) = run(&plan, system, &mut servers, options, &mut found) {
             let killed = servers.killed_for_memory();
             // Under limits, only our own health is a goal.
-            if name != LIMITED || system == System::Ours {
+            if !plan.is_limited || system == System::Ours {
                 record.fail(system.name(), &servers.explain(error))?;
             } else {
                 eprintln!("{}: {:#}", system.name(), servers.explain(error));
@@ -128,7 +94,7 @@ impl Found {
 }
 
 fn run(
-    name: &str,
+    plan: &Plan,
     system: System,
     servers: &mut Servers,
     options: &Options,
@@ -139,30 +105,29 @@ fn run(
         System::Kafka => (kafka::start(servers)?, None),
         System::Nats => (nats::start(servers)?, None),
         System::Floor => (floor::start(servers)?, None),
-        System::Ours | System::Baseline | System::Java => {
-            let (client, group) = rocketmq::start(servers, system, options)?;
+        System::Ours | System::OneThread | System::Release | System::Baseline | System::Java => {
+            let (client, group) = rocketmq::start(servers, plan, system, options)?;
             (client, Some(group))
         }
     };
     let epoch = || group.as_ref().map(rocketmq::Group::epoch).transpose();
     let first_epoch = epoch()?;
-    // The rate of the warm-up leaves the compilers a part of the cores.
-    let (linger, warmup_rate) = match name {
-        GROUP | UNBATCHED => (Duration::ZERO, 5000),
-        _ => (options.linger, 10_000),
+    let linger = match plan.clients {
+        Clients::Batching => options.linger,
+        Clients::Remoting | Clients::Grpc => Duration::ZERO,
     };
     let mut load = Load::start(system.name(), servers, client, linger)?;
     found
         .notes
-        .extend(load.warm_up(warmup_rate, options.jvm_warmup * 2)?);
+        .extend(load.warm_up(plan.warmup_rate, options.jvm_warmup * 2)?);
     let mut limit = f64::INFINITY;
-    if name != GROUP {
+    if plan.has_highest_rate {
         let highest = load.measure(None, options.turns())?;
         limit = highest.value(Figure::MessagesPerSecond).unwrap_or(0.0) * SHARE_MAX;
         anyhow::ensure!(limit > 0.0, "no message was acknowledged and consumed");
         found.by_rate.push((None, highest));
     }
-    for &rate in options.rates.as_deref().unwrap_or(plan(name).1) {
+    for &rate in options.rates.as_deref().unwrap_or(plan.rates) {
         // An idle floor has nothing to do.
         if f64::from(rate) <= limit && (system, rate) != (System::Floor, 0) {
             found
@@ -191,7 +156,7 @@ fn run(
     if system == System::Ours {
         anyhow::ensure!(is_stable, "a master was elected under load");
         anyhow::ensure!(
-            name != LIMITED || periods > 0,
+            !plan.is_limited || periods > 0,
             "it was never throttled, so the absence of elections shows nothing"
         );
     }
@@ -218,7 +183,7 @@ mod tests {
             panic!("an old row is left")
         };
         assert_eq!(row.notes, ["Java: cold", "ours: new"]);
-        row.compare(OURS, "Java", &goals(GROUP, System::Java, row.rate));
+        row.compare(OURS, "Java", &goals(plan::GROUP, System::Java, row.rate));
         assert!(row.missed[0].ends_with("is 0.25, goal 0.20"));
     }
 }

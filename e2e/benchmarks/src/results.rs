@@ -192,6 +192,7 @@ pub(crate) enum Figure {
     WakeUpsPerSecond,
     CallsPerMessage,
     CallsPerSecond,
+    FlushesPerMessage,
     Millis,
     PauseMillis,
     /// The pause of a producer that asks for the route after every failure.
@@ -233,6 +234,7 @@ impl Figure {
             Self::WakeUpsPerSecond => "wake-ups/s",
             Self::CallsPerMessage => "system calls a message",
             Self::CallsPerSecond => "system calls/s",
+            Self::FlushesPerMessage => "flushes a message",
             Self::Millis => "time, ms",
             Self::PauseMillis => "pause of sends, ms",
             Self::ProbePauseMillis => "pause of the probe, ms",

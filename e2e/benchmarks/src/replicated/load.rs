@@ -29,7 +29,7 @@ const AHEAD: Duration = Duration::from_secs(1);
 /// A record is up to a quarter larger than its body.
 const RECORDS_PER_MIB: f64 = 800.0;
 
-/// Both official Java clients, in a JVM with short and rare pauses.
+/// The official Java clients, in a JVM with short and rare pauses.
 pub(super) fn java_client(
     servers: &Servers,
     system: &str,
@@ -132,8 +132,8 @@ impl<'a> Load<'a> {
         Ok(Series::new(self.name, runs))
     }
 
-    /// Counts within a run of its own. Without `perf` or the right to use it, the figure is absent.
-    fn count_calls(&mut self, rate: u32) -> anyhow::Result<Option<(Figure, f64)>> {
+    /// Counts within a run of its own. Without `perf` or the right to use it, the figures are absent.
+    fn count_calls(&mut self, rate: u32) -> anyhow::Result<Figures> {
         let pids: Vec<_> = self
             .servers
             .pids()
@@ -150,16 +150,19 @@ impl<'a> Load<'a> {
             (counter.join(), driven)
         });
         Ok(match (counted, driven?) {
-            (Ok((Ok(calls), _)), None) => Some((Figure::CallsPerSecond, calls)),
-            (Ok((Ok(calls), took)), Some(report)) if took < time => Some((
-                Figure::CallsPerMessage,
-                calls * report.seconds / report.messages,
-            )),
+            (Ok((Ok(calls), _)), None) => [(Figure::CallsPerSecond, calls.all)].into(),
+            (Ok((Ok(calls), took)), Some(report)) if took < time => {
+                let rate = report.messages / report.seconds;
+                Figures::from([
+                    (Figure::CallsPerMessage, calls.all / rate),
+                    (Figure::FlushesPerMessage, calls.flushes / rate),
+                ])
+            }
             (other, _) => {
                 eprintln!(
                     "perf failed or outlasted the load, so system calls are left out: {other:?}"
                 );
-                None
+                Figures::new()
             }
         })
     }

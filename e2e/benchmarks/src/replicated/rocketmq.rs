@@ -1,9 +1,10 @@
-//! Three NameServers, three controllers and a group of three: all ours, or all Java's.
+//! Three NameServers, three controllers, a group of three, and a proxy for gRPC clients: all ours, or all Java's.
 //!
 //! **Invariant:** the load starts only when every member is in sync, and a secured master has refused a client without TLS
 //! and one with a wrong password.
 
 use super::load::java_client;
+use super::plan::{Clients, Flush, Plan};
 use super::servers::{Kind, MEMBERS, Servers, addresses};
 use crate::options::{Options, System};
 use anyhow::Context as _;
@@ -11,7 +12,9 @@ use rmq_admin::{AdminClient, AdminOptions, Controllers};
 use rmq_e2e::access::{APPLICATION, Login, ROOT, broker_keys};
 use rmq_e2e::cluster::program;
 use rmq_e2e::java::{JavaTools, broker_conf, lines};
+use rmq_e2e::ports;
 use rmq_e2e::process::output;
+use rmq_e2e::suite::durability::build_preload;
 use rmq_net::ClientSecurity;
 use rmq_net::tls::PeerMode;
 use rmq_protocol::body::ReplicasInfo;
@@ -51,20 +54,18 @@ impl Group {
 /// Returns the command of the load's client, and the group.
 pub(super) fn start(
     servers: &mut Servers,
+    plan: &Plan,
     system: System,
     options: &Options,
 ) -> anyhow::Result<(Command, Group)> {
     let layout = Layout {
-        binary: if system == System::Baseline {
-            rmq_e2e::suite::quota_baseline_binary()?
-        } else {
-            program()?
+        binary: match system {
+            System::Baseline => rmq_e2e::suite::quota_baseline_binary()?,
+            System::Release => rmq_e2e::suite::health_baseline_binary()?,
+            _ => program()?,
         },
-        more: if system == System::Ours {
-            lines(&options.keys())
-        } else {
-            String::new()
-        },
+        more: more_lines(plan, system, options),
+        flush: plan.flush,
         java: (system == System::Java)
             .then(JavaTools::prepare_with_proxy)
             .transpose()?,
@@ -93,7 +94,8 @@ pub(super) fn start(
         prepare(servers, &name_servers, &master)?;
     } else {
         for line in [
-            &*format!("topic create load -q 8 -b {master}"),
+            // Java's proxy refuses sends to a topic without a type.
+            &*format!("topic create load -q 8 -a message.type=NORMAL -b {master}"),
             &*format!("group create load -b {master}"),
             "send load probe",
         ] {
@@ -104,7 +106,31 @@ pub(super) fn start(
             servers.await_done(line, || output(&mut admin))?;
         }
     }
-    Ok((java_client(servers, "rocketmq", &name_servers)?, group))
+    let client = if plan.clients == Clients::Grpc {
+        let proxy = layout.start_proxy(servers)?;
+        java_client(servers, "grpc", &proxy)?
+    } else {
+        java_client(servers, "rocketmq", &name_servers)?
+    };
+    Ok((client, group))
+}
+
+/// What the scenario and the options add to the configuration of a system's brokers.
+fn more_lines(plan: &Plan, system: System, options: &Options) -> String {
+    let mut keys = Vec::new();
+    if plan.flush != Flush::Async {
+        keys.push(("flushDiskType", "SYNC_FLUSH".to_owned()));
+    }
+    let io_threads = match system {
+        System::Java => None,
+        System::OneThread => Some(1),
+        _ => plan.io_threads,
+    };
+    keys.extend(io_threads.map(|count| ("serverSelectorThreads", count.to_string())));
+    if matches!(system, System::Ours | System::OneThread) {
+        keys.extend(options.keys());
+    }
+    lines(&keys)
 }
 
 /// Creates the load's topic, group and user, and checks that others are refused.
@@ -146,6 +172,7 @@ struct Layout {
     binary: PathBuf,
     /// More lines for the brokers.
     more: String,
+    flush: Flush,
     java: Option<JavaTools>,
     name_servers: Vec<String>,
     controllers: Vec<String>,
@@ -244,6 +271,20 @@ impl Layout {
         self.launch(servers, &name, address, &conf)
     }
 
+    /// Returns its address.
+    fn start_proxy(&self, servers: &mut Servers) -> anyhow::Result<String> {
+        let address = format!("127.0.0.1:{}", ports::free()?);
+        let conf = serde_json::json!({
+            "rocketMQClusterName": "DefaultCluster",
+            "namesrvAddr": self.name_servers.join(";"),
+            "grpcServerPort": port(&address)?,
+            "remotingListenPort": ports::free()?,
+        });
+        self.launch(servers, "proxy-0", &address, &conf.to_string())?;
+        servers.await_ports(std::slice::from_ref(&address))?;
+        Ok(address)
+    }
+
     /// `name` is the role, a hyphen and a number.
     fn launch(
         &self,
@@ -256,6 +297,7 @@ impl Layout {
         let role = name.split('-').next().unwrap_or(name);
         let (kind, main) = match role {
             "broker" => (Kind::Broker, "org.apache.rocketmq.broker.BrokerStartup"),
+            "proxy" => (Kind::Proxy, "org.apache.rocketmq.proxy.ProxyStartup"),
             _ => (
                 Kind::Coordinator,
                 "org.apache.rocketmq.namesrv.NamesrvStartup",
@@ -274,7 +316,13 @@ impl Layout {
             command.args([role, "--listen", address, "--http", "127.0.0.1:0", "--data"]);
             command.arg(home.join("data"));
         }
-        command.arg("-c").arg(home.join("server.conf"));
+        let is_java_proxy = kind == Kind::Proxy && self.java.is_some();
+        command.arg(if is_java_proxy { "-pc" } else { "-c" });
+        command.arg(home.join("server.conf"));
+        if let (Kind::Broker, Flush::SlowSync(delay)) = (kind, self.flush) {
+            command.env("LD_PRELOAD", build_preload(&home)?);
+            command.env("E2E_FLUSH_MICROS", delay.as_micros().to_string());
+        }
         servers.launch(kind, &home, command)
     }
 }

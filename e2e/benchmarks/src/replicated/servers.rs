@@ -25,6 +25,7 @@ pub(super) enum Kind {
     Broker,
     /// A NameServer or a controller.
     Coordinator,
+    Proxy,
 }
 
 pub(super) struct Servers {
@@ -77,7 +78,7 @@ impl Servers {
                 "-XX:+ExitOnOutOfMemoryError",
                 "-XX:+UseSerialGC",
             ],
-            Kind::Broker => rmq_e2e::java::AS_A_SERVER,
+            Kind::Broker | Kind::Proxy => rmq_e2e::java::AS_A_SERVER,
             Kind::Coordinator => &["-Xms256m", "-Xmx256m"],
         };
         [heap, jit::STEADY].concat()

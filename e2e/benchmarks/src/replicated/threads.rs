@@ -83,15 +83,30 @@ impl Reading {
     }
 }
 
-/// The system calls of these processes in a second. Counting slows every call, so nothing else is measured meanwhile.
-pub(super) fn calls_per_second(pids: &[String], seconds: u32) -> anyhow::Result<f64> {
+/// System calls in a second.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Calls {
+    pub(super) all: f64,
+    pub(super) flushes: f64,
+}
+
+/// Counting slows every call, so nothing else is measured meanwhile.
+pub(super) fn calls_per_second(pids: &[String], seconds: u32) -> anyhow::Result<Calls> {
+    const EVENTS: &str = "raw_syscalls:sys_enter,syscalls:sys_enter_msync,syscalls:sys_enter_fsync,syscalls:sys_enter_fdatasync";
     let mut perf = Command::new("perf");
-    perf.args("stat -x, --log-fd 1 -e raw_syscalls:sys_enter -p".split(' '));
+    perf.args(["stat", "-x,", "--log-fd", "1", "-e", EVENTS, "-p"]);
     let text = output(perf.args([&pids.join(","), "--", "sleep", &seconds.to_string()]))?;
-    let count = text
+    let mut rates = text
         .lines()
-        .find_map(|it| it.split(',').next()?.parse::<f64>().ok());
-    Ok(count.with_context(|| format!("perf printed {text:?}"))? / f64::from(seconds))
+        .filter_map(|it| it.split(',').next()?.parse::<f64>().ok())
+        .map(|count| count / f64::from(seconds));
+    let all = rates
+        .next()
+        .with_context(|| format!("perf printed {text:?}"))?;
+    Ok(Calls {
+        all,
+        flushes: rates.sum(),
+    })
 }
 
 #[cfg(test)]

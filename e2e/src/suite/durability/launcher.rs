@@ -37,6 +37,17 @@ fi
 exec "$here/binary" "$@"
 "#;
 
+/// Compiles `stall/preload.c` into a folder, and returns the path of the library.
+pub fn build_preload(folder: &Path) -> anyhow::Result<PathBuf> {
+    let source = folder.join("preload.c");
+    let library = source.with_extension("so");
+    fs::write(&source, include_str!("stall/preload.c"))?;
+    let mut compiler = Command::new("cc");
+    compiler.args(["-shared", "-fPIC", "-pthread", "-o"]);
+    output(compiler.arg(&library).arg(source).arg("-ldl"))?;
+    Ok(library)
+}
+
 /// The folder with the script, the binary and a mark for each process that is treated specially.
 #[derive(Debug)]
 pub(in crate::suite) struct Launcher {
@@ -64,13 +75,7 @@ impl Launcher {
 
     /// Compiles the library that [stalls](super::stall) a process, and returns its path.
     pub(super) fn build_preload(&self) -> anyhow::Result<PathBuf> {
-        let source = self.folder.join("preload.c");
-        let library = source.with_extension("so");
-        fs::write(&source, include_str!("stall/preload.c"))?;
-        let mut compiler = Command::new("cc");
-        compiler.args(["-shared", "-fPIC", "-pthread", "-o"]);
-        output(compiler.arg(&library).arg(source).arg("-ldl"))?;
-        Ok(library)
+        build_preload(&self.folder)
     }
 
     /// The installed binary.

@@ -4,6 +4,8 @@
 //
 //     RUNNER_PID FLUSH_MILLIS WRITES_HANG CLOCK_SECONDS [PORT...]
 //
+// A benchmark sets E2E_FLUSH_MICROS instead, which delays every flush and starts no thread.
+//
 // Invariant: nothing outside the process changes. A call that hangs only sleeps, so SIGKILL always ends the process,
 // and every fault ends with the runner.
 #define _GNU_SOURCE
@@ -37,6 +39,7 @@ enum { PORTS_MAX = 32, TICK_MILLIS = 20 };
     })
 
 static const char *volume;
+static long fixed_flush_micros;
 static _Atomic long flush_millis;
 static _Atomic long writes_hang;
 static _Atomic long clock_seconds;
@@ -61,6 +64,7 @@ static int is_on_volume(const char *path) {
 }
 
 static void delay_flush(void) {
+    if (fixed_flush_micros) usleep(fixed_flush_micros);
     long began = monotonic_millis();
     while (monotonic_millis() - began < flush_millis) tick();
 }
@@ -187,6 +191,11 @@ static void *take_orders(void *path) {
 }
 
 __attribute__((constructor)) static void start(int count, char **words) {
+    const char *fixed = getenv("E2E_FLUSH_MICROS");
+    if (fixed) {
+        fixed_flush_micros = atol(fixed);
+        return;
+    }
     // `up` and the launcher's shell have a --data too.
     if (count < 2 || strcmp(words[1], "up") == 0 || strchr(words[1], '/')) return;
     for (int at = 2; at + 1 < count; at++) {

@@ -7,6 +7,11 @@ interface Client {
     String TOPIC = "load";
     String GROUP = "load";
 
+    /** The most messages that are not yet both acknowledged and consumed. */
+    default int window() {
+        return 4000;
+    }
+
     /** Starts a send. {@code outcome} gets null once the message is acknowledged, or else the failure. */
     void send(byte[] body, Consumer<Throwable> outcome) throws Exception;
 }

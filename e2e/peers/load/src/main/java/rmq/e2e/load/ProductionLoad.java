@@ -6,7 +6,7 @@ import java.util.Scanner;
 /**
  * Sends and consumes at the same time, through the official client of RocketMQ or Kafka.
  *
- * <p>The argument is {@code rocketmq} or {@code kafka}; see also {@link Settings}. Each line of input is a run: its
+ * <p>The argument is {@code rocketmq}, {@code grpc} or {@code kafka}; see also {@link Settings}. Each line of input is a run: its
  * length in milliseconds, and messages per second or 0 for the highest rate. It is answered with a line of JSON.
  * {@code e2e/peers/nats/production} does the same for NATS.
  */
@@ -33,6 +33,7 @@ public final class ProductionLoad {
     private void serve(String system, Settings settings) throws Exception {
         Client client = switch (system) {
             case "rocketmq" -> new RocketMqClient(settings, body -> current.received(body));
+            case "grpc" -> new GrpcClient(settings, body -> current.received(body));
             case "kafka" -> new KafkaClient(settings, body -> current.received(body));
             default -> throw new IllegalArgumentException("unknown system: " + system);
         };

@@ -16,8 +16,6 @@ import java.util.stream.LongStream;
  * that time, so a stall is charged to every message that it delays.
  */
 final class Run {
-    /** The most messages that are not yet both acknowledged and consumed. */
-    private static final int WINDOW = 4000;
     /** A wake-up for each message would take CPU from the servers. */
     private static final long PAUSE_MIN_NANOS = 200_000;
     private static final Duration PATIENCE = Duration.ofSeconds(30);
@@ -44,7 +42,7 @@ final class Run {
     String perform(Client client, Duration duration, long rate) throws Exception {
         long start = System.nanoTime();
         long end = start + duration.toNanos();
-        for (int index = 0; awaitOpenAtMost(WINDOW - 1); index++) {
+        for (int index = 0; awaitOpenAtMost(client.window() - 1); index++) {
             long now = System.nanoTime();
             long due = rate == 0 ? now : start + index * 1_000_000_000L / rate;
             // A system that has fallen far behind is not made to work off its whole schedule.

@@ -123,6 +123,11 @@ fn commit(tables: &Tables, cell: &Cell, offset: QueueOffset) {
     );
 }
 
+/// At most [`KEEP_AFTER_MILLIS`] later. All queues share these times, so that one wake-up serves them all.
+const fn next_write_after(millis: u64) -> u64 {
+    (millis + 1).next_multiple_of(KEEP_AFTER_MILLIS)
+}
+
 /// Keeps the mark if it changed, and sets the alarm.
 fn keep(pops: &Pops, cell: &Arc<Cell>, state: &mut State, now: Now) {
     let steady = now.steady.millis();
@@ -138,7 +143,7 @@ fn keep(pops: &Pops, cell: &Arc<Cell>, state: &mut State, now: Now) {
         if wanted != state.kept {
             // A mark is kept before the answer leaves. An offset, and that there is no mark any more,
             // are kept soon: until then a kill brings back what was acked a moment ago.
-            let soon = state.written_at + KEEP_AFTER_MILLIS;
+            let soon = next_write_after(state.written_at);
             let more = wanted.mark.is_some() && wanted.mark != state.kept.mark;
             if more || steady >= soon {
                 pops.marks.write(slot, &wanted);
@@ -159,7 +164,7 @@ fn keep(pops: &Pops, cell: &Arc<Cell>, state: &mut State, now: Now) {
 fn keep_unfinished(pops: &Pops, slot: Slot, state: &mut State, steady: u64) -> u64 {
     let queue = &state.queue;
     let goes_back = queue.next() < state.listed_until;
-    let soon = state.listed_at + KEEP_AFTER_MILLIS;
+    let soon = next_write_after(state.listed_at);
     if !goes_back && (queue.is_ordered() || queue.mark().is_none()) {
         return u64::MAX;
     }

@@ -15,11 +15,45 @@ use std::collections::BTreeSet;
 /// A family of scenarios, its heading, what it measures, and the figures that the page shows.
 type Section = (&'static str, &'static str, &'static str, &'static [Figure]);
 
+const SYNC_FIGURES: &[Figure] = &[
+    CpuMicrosPerMessage,
+    WakeUpsPerMessage,
+    CallsPerMessage,
+    Figure::FlushesPerMessage,
+    P50Micros,
+    P99Micros,
+];
+
 const SECTIONS: &[Section] = &[
+    (
+        "recommended",
+        "The recommended settings",
+        "A group of three with `flush: Sync`, four I/O threads and two acknowledgements, in plaintext, under the default Java producer and push\n\
+         consumer. Costs are those of all servers, NameServers and controllers included. Latency is end to end.",
+        SYNC_FIGURES,
+    ),
+    (
+        "cloud",
+        "On a cloud volume",
+        "A group of three with `flush: Sync` and four I/O threads, where each flush takes 2 ms longer.",
+        SYNC_FIGURES,
+    ),
+    (
+        "proxied",
+        "gRPC and pop",
+        "Java's gRPC producer and push consumer at their defaults, through one proxy to a group of three with async flush and one I/O thread\n\
+         for every two cores. Costs include the proxy.",
+        &[
+            MessagesPerSecond,
+            CpuMicrosPerMessage,
+            WakeUpsPerMessage,
+            P99Micros,
+        ],
+    ),
     (
         "group",
         "A group of three",
-        "A group of three in plaintext, with two acknowledgements and otherwise default settings, under the default Java producer and push\n\
+        "A group of three in plaintext, with async flush, one I/O thread for every two cores and two acknowledgements, under the default Java producer and push\n\
          consumer. Costs are those of all servers, NameServers and controllers included. Latency is end to end.",
         &[
             CorePercent,
@@ -167,7 +201,10 @@ const SECTIONS: &[Section] = &[
 ];
 
 pub(super) fn headline(results: &Results) -> String {
-    let (family, _, text, _) = SECTIONS[0];
+    let is_measured = |section: &&Section| !rows(results, section.0).is_empty();
+    let Some(&(family, _, text, _)) = SECTIONS.iter().find(is_measured) else {
+        return String::new();
+    };
     let mut own: Vec<Row> = rows(results, family).into_iter().cloned().collect();
     for row in &mut own {
         row.series.retain(|it| [OURS, JAVA].contains(&&*it.name));

@@ -89,6 +89,9 @@ pub(super) fn start(
         anyhow::ensure!(decided.in_sync_replicas.len() == MEMBERS, "{decided:?}");
         decided.master_address.context("no master")
     })?;
+    if matches!(plan.flush, Flush::SlowSync(_)) {
+        require_preload(servers)?;
+    }
     let name_servers = layout.name_servers.join(";");
     if servers.is_secured {
         prepare(servers, &name_servers, &master)?;
@@ -113,6 +116,18 @@ pub(super) fn start(
         java_client(servers, "rocketmq", &name_servers)?
     };
     Ok((client, group))
+}
+
+/// A static binary ignores the library that delays flushes.
+fn require_preload(servers: &Servers) -> anyhow::Result<()> {
+    for (name, pid) in servers.pids() {
+        let maps = std::fs::read_to_string(format!("/proc/{pid}/maps"))?;
+        anyhow::ensure!(
+            !name.starts_with("broker") || maps.contains("preload.so"),
+            "the flushes of {name} cannot be delayed; measure a binary of `cargo build --release`"
+        );
+    }
+    Ok(())
 }
 
 /// What the scenario and the options add to the configuration of a system's brokers.

@@ -8,7 +8,7 @@ FROM rust:1.95.0-bookworm AS build
 WORKDIR /src
 COPY . .
 ARG REVISION
-# The flags of dev/xtask/src/image/processor.rs.
+# The flags of dev/xtask/src/processor.rs.
 RUN flags="-C target-feature=+crt-static" \
  && if [ "$(uname -m)" = aarch64 ]; then flags="$flags -C relocation-model=static"; fi \
  && ROCKETMQ_COMMIT="$REVISION" RUSTFLAGS="$flags" cargo build --locked --profile image --package rocketmq \

@@ -202,6 +202,7 @@ pub(crate) fn set_mode(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
     }
     let key = key(&["mode", &mode.topic, &mode.consumer_group]);
     shared.charge(call, Kept::Setting, [(key, SETTING_BYTES)])?;
+    mode.is_copy = false;
     shared.tables.modes().set(mode)?;
     Ok(success())
 }

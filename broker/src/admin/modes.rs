@@ -5,7 +5,7 @@
 //! The mode of a whole group can be removed again, so that one is only repeated.
 //!
 //! **Invariant:** the other groups are asked at most once in [`FRESH_MILLIS`], and only for a client's sake. The last
-//! report of one that does not respond stays in use. A copy follows the original for as long as that exists.
+//! report of one that does not respond stays in use. An original always counts over a copy, and updates it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -33,7 +33,7 @@ const ALL_TOPICS: &str = "*";
 
 /// The group's mode, or else the topic's, or else the broker's default. Retry topics are pulled.
 ///
-/// `None` while the other broker groups are asked for the first time. Waits for peers.
+/// `None` if no mode is known while the other broker groups are asked for the first time. Waits for peers.
 pub(super) fn in_force(
     features: &Arc<Features>,
     settings: &Settings,
@@ -52,32 +52,37 @@ pub(super) fn in_force(
     if topic.starts_with(RETRY_PREFIX) {
         return Some(plain(MessageRequestMode::Pull));
     }
-    let mut stated = tables.stated_mode(topic, group);
+    let mut of_group = tables.groups().get(group).and_then(|it| it.mode());
     let mut of_topic = tables.modes().get(topic, group);
-    if stated.is_none() {
+    if of_group.is_none() && of_topic.as_ref().is_none_or(|it| it.is_copy) {
         refresh(features);
-        let of_group = reported(features, ALL_TOPICS, group)?.pop();
-        let of_peers = reported(features, topic, group)?;
+        let is_known = features.routes.modes.lock().is_known;
+        of_group = reported(features, ALL_TOPICS, group)
+            .first()
+            .map(|it| it.mode);
+        let of_peers = reported(features, topic, group);
         // An original, or else this broker's copy, or else another's.
         let candidates = of_topic.into_iter().chain(of_peers);
         of_topic = candidates.min_by_key(|it| it.is_copy);
-        if let (None, Some(mode)) = (&of_group, &of_topic) {
-            save_copy(&features.shared, mode);
+        match (of_group, &of_topic) {
+            (None, Some(mode)) => save_copy(&features.shared, mode),
+            (None, None) if !is_known => return None,
+            _ => {}
         }
-        stated = of_group.as_ref().or(of_topic.as_ref()).map(|it| it.mode);
     }
+    let stated = of_group.or(of_topic.as_ref().map(|it| it.mode));
     let mode = stated.unwrap_or(settings.default_message_request_mode.into());
     // The topic's entry also says how many members share a queue.
     let agreeing = of_topic.filter(|it| it.mode == mode);
     Some(agreeing.unwrap_or_else(|| plain(mode)))
 }
 
-/// The entries of the other broker groups; `None` until they have been asked.
-fn reported(features: &Features, topic: &str, group: &str) -> Option<Vec<SetMessageRequestMode>> {
+/// The entries of the other broker groups.
+fn reported(features: &Features, topic: &str, group: &str) -> Vec<SetMessageRequestMode> {
     let peers = features.routes.modes.lock();
     let tables = peers.tables.values();
     let entries = tables.filter_map(|it| it.message_request_mode_map.get(topic)?.get(group));
-    peers.is_known.then(|| entries.cloned().collect())
+    entries.cloned().collect()
 }
 
 /// Begins a round of requests if one is due. After [`WAIT_MAX`], the round continues in the background.

@@ -152,14 +152,13 @@ impl Tables {
         &self.modes
     }
 
-    /// The mode that somebody has set here: that of the whole group, or else that for this topic.
+    /// The mode that is set here, or copied to here: that of the whole group, or else that for this topic.
     pub(crate) fn stated_mode(&self, topic: &str, group: &str) -> Option<MessageRequestMode> {
         if topic.starts_with(RETRY_PREFIX) {
             return None;
         }
         let of_group = self.groups().get(group).and_then(|it| it.mode());
-        let of_topic = || self.modes.get(topic, group).filter(|it| !it.is_copy);
-        of_group.or_else(|| Some(of_topic()?.mode))
+        of_group.or_else(|| Some(self.modes.get(topic, group)?.mode))
     }
 
     /// Whether the files of the tables can be written.

@@ -37,7 +37,7 @@ impl TestBroker {
             .await
     }
 
-    async fn set_topic_mode(&self, mode: MessageRequestMode) -> Command {
+    pub(super) async fn set_topic_mode(&self, mode: MessageRequestMode) -> Command {
         let body = json!({"topic": "T", "consumerGroup": "G", "mode": mode});
         self.ask_body(code::SET_MESSAGE_REQUEST_MODE, body.to_string())
             .await

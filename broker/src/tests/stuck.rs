@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rmq_net::{Client, tls::PeerMode};
 use rmq_protocol::{
-    body::{GroupFacts, SetbackKind, TopicConfig},
+    body::{GroupFacts, MessageRequestMode, SetbackKind, TopicConfig},
     header::{GET_GROUP_FACTS, HELD_BY},
     remoting::{Command, request_code as code, response_code},
 };
@@ -159,6 +159,17 @@ async fn those_who_remain_get_time_to_take_over_the_queue_of_a_member_that_has_l
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_mode_is_reported_even_where_the_group_has_caught_up() {
+    let broker = TestBroker::to_pop(1, "").await;
+    let _member = member(&broker, "c", "*").await;
+    ok(broker.set_topic_mode(MessageRequestMode::Pop).await);
+    assert_eq!(
+        facts(&broker).await.topics[0].mode,
+        Some(MessageRequestMode::Pop)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_that_seeks_back_behind_its_last_pop_has_a_backlog() {
     let broker = TestBroker::to_pop(1, "").await;
     send_tagged(&broker, &["red"]).await;
@@ -166,6 +177,9 @@ async fn a_group_that_seeks_back_behind_its_last_pop_has_a_backlog() {
     assert!(!facts(&broker).await.has_backlog);
     ok(broker.call(commit(0)).await);
     assert!(facts(&broker).await.has_backlog);
+    // If it was only the last commit of a member that now pops, the next pop corrects it.
+    assert!(broker.pop(&ASK).await.messages.is_empty());
+    assert!(!facts(&broker).await.has_backlog);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -99,7 +99,7 @@ fn facts_of(features: &Features, group: &str) -> GroupFacts {
         let watch = watch.remove(&topic).unwrap_or_default();
         Subscription::new(features, (&topic, group), &watch, &members).add_to(&mut facts);
         let how = TopicFacts {
-            mode: watch.mode,
+            mode: shared.tables.stated_mode(&topic, group),
             other_mode_millis: watch.other_mode.millis(now).unwrap_or(0),
             unordered_millis: watch.unordered.millis(now).unwrap_or(0),
             pullers: members.pullers(&watch),

@@ -141,7 +141,7 @@ impl Committer {
 pub(crate) struct TopicWatch {
     pub backlogs: BTreeMap<u32, Backlog>,
     pub committers: BTreeMap<u32, Committer>,
-    pub mode: Option<MessageRequestMode>,
+    mode: Option<MessageRequestMode>,
     pub other_mode: Episode,
     pub unordered: Episode,
     was_online: bool,

@@ -116,7 +116,8 @@ impl Shop<'_> {
             "metadata": {"name": name, "namespace": namespace}, "spec": spec,
         });
         kube.apply(&object.to_string())?;
-        kube.until_object((namespace, kind, name), CHANGE, "it is applied", |it| {
+        let plural = format!("{}s", kind.to_lowercase());
+        kube.until_object((namespace, &plural, name), CHANGE, "it is applied", |it| {
             is(it, "Ready") && it["status"]["observedGeneration"] == it["metadata"]["generation"]
         })
         .map(drop)

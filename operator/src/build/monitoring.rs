@@ -422,7 +422,9 @@ impl Condition {
 
 /// Where Prometheus finds the figures of every pod.
 pub(super) fn pod_monitor(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
-    let asked = build.cluster.spec.monitoring.pod_monitor;
+    if !build.cluster.spec.monitoring.pod_monitor {
+        return None;
+    }
     let selector = BTreeMap::from([(LABEL_CLUSTER, build.names().cluster())]);
     let mut endpoint = json!({"path": "/metrics", "port": HTTP_PORT_NAME});
     if build.security().tls.metrics && build.stage().links >= LinkStage::Dial {
@@ -437,11 +439,14 @@ pub(super) fn pod_monitor(build: &Build<'_>, owner: &OwnerReference) -> Option<O
         "podTargetLabels": [LABEL_CLUSTER, LABEL_GROUP, LABEL_ROLE],
         "selector": {"matchLabels": selector},
     });
-    asked.then(|| object(build, Kind::PodMonitor, &spec, owner))
+    Some(object(build, Kind::PodMonitor, &spec, owner))
 }
 
 /// What a person must look at.
 pub(super) fn rules(build: &Build<'_>, owner: &OwnerReference) -> Option<Object> {
+    if !build.cluster.spec.monitoring.rules {
+        return None;
+    }
     let names = build.names();
     let own = format!(
         "namespace=\"{}\",rocketmq_rs_cluster=\"{}\"",
@@ -481,8 +486,7 @@ pub(super) fn rules(build: &Build<'_>, owner: &OwnerReference) -> Option<Object>
         })
         .collect();
     let spec = json!({"groups": [{"name": names.cluster(), "rules": rules}]});
-    let asked = build.cluster.spec.monitoring.rules;
-    asked.then(|| object(build, Kind::PrometheusRule, &spec, owner))
+    Some(object(build, Kind::PrometheusRule, &spec, owner))
 }
 
 fn object(build: &Build<'_>, kind: Kind, spec: &Value, owner: &OwnerReference) -> Object {

@@ -23,7 +23,7 @@ use kube::{Resource as _, ResourceExt as _};
 use rmq_operator_api::keys::{ANNOTATION_TEMPORARY, LABEL_GROUP};
 use rmq_operator_api::{AdvertisedFrom, BrokerGroup, RocketMQCluster};
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The objects of one part as they shall be.
 pub(crate) struct Part {
@@ -37,7 +37,11 @@ pub(crate) struct Part {
 }
 
 /// What is there of the objects that the operator makes for one cluster.
-pub(crate) struct Made(Vec<(Kind, Found)>);
+pub(crate) struct Made {
+    found: Vec<(Kind, Found)>,
+    /// What the cluster itself shall own. Four parts need this list, and making it builds the objects of them all.
+    wanted_by_cluster: OnceLock<Vec<(Kind, String)>>,
+}
 
 /// One cluster and where its objects are looked up.
 #[derive(Clone, Copy)]
@@ -407,18 +411,13 @@ impl<'a> ClusterHandle<'a> {
         if let Some(owner) = &owner
             && self.cluster.uid().as_ref() == Some(&owner.uid)
         {
-            let build = self.build();
-            let all = build
-                .shared_objects(owner, &addresses::broker_ports(self))
-                .into_iter()
-                .chain(build.console_objects(owner, OwnersFile::default))
-                .chain(build.address_map(owner, String::new))
-                .chain(build.name_server_objects(owner))
-                .chain(build.controller_objects(owner))
-                .chain(build.proxy_objects(owner));
-            wanted.extend(all.map(|object| (object.kind, object.name)));
+            let all = made
+                .wanted_by_cluster
+                .get_or_init(|| self.wanted_by_cluster(owner));
+            wanted.extend(all.iter().cloned());
         }
-        (made.0.iter())
+        made.found
+            .iter()
             .filter(|(kind, found)| {
                 let ours = owner.as_ref().map(|owner| &owner.uid);
                 found.owner.is_some()
@@ -430,6 +429,19 @@ impl<'a> ClusterHandle<'a> {
             .collect()
     }
 
+    fn wanted_by_cluster(self, owner: &OwnerReference) -> Vec<(Kind, String)> {
+        let build = self.build();
+        let all = build
+            .shared_objects(owner, &addresses::broker_ports(self))
+            .into_iter()
+            .chain(build.console_objects(owner, OwnersFile::default))
+            .chain(build.address_map(owner, String::new))
+            .chain(build.name_server_objects(owner))
+            .chain(build.controller_objects(owner))
+            .chain(build.proxy_objects(owner));
+        all.map(|object| (object.kind, object.name)).collect()
+    }
+
     /// Lists the cluster's objects once for all parts.
     pub(crate) fn made(self) -> Made {
         let (stores, name) = (&self.context.stores, self.cluster.name_any());
@@ -439,7 +451,10 @@ impl<'a> ClusterHandle<'a> {
             let found = stores.of_cluster(kind, self.namespace(), &name);
             found.into_iter().map(move |found| (kind, found))
         });
-        Made(all.collect())
+        Made {
+            found: all.collect(),
+            wanted_by_cluster: OnceLock::new(),
+        }
     }
 }
 

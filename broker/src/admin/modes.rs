@@ -17,6 +17,7 @@ use rmq_protocol::{
     remoting::{Command, request_code},
 };
 use rmq_types::system::RETRY_PREFIX;
+use tokio::{sync::oneshot, time::timeout};
 
 use crate::{
     config::Settings,
@@ -100,10 +101,20 @@ fn refresh(features: &Arc<Features>) {
         peers.asked_at = Some(now);
     }
     let features = Arc::clone(features);
-    shared.process.block_on(async {
-        let round = tokio::spawn(async move { ask_peers(&features).await });
-        _ = tokio::time::timeout(WAIT_MAX, round).await;
-    });
+    let (report_end, ended) = oneshot::channel();
+    let round = async move {
+        ask_peers(&features).await;
+        _ = report_end.send(());
+    };
+    let process = &shared.process;
+    // One round runs at a time, so it needs no limit.
+    if process
+        .workers
+        .wait_for_peer((usize::MAX, 0), round)
+        .is_ok()
+    {
+        _ = process.block_on(async { timeout(WAIT_MAX, ended).await });
+    }
 }
 
 async fn ask_peers(features: &Features) {

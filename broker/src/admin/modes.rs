@@ -28,6 +28,8 @@ use crate::{
 const FRESH_MILLIS: i64 = 5_000;
 /// How long a client's request waits for the other groups. A hung one would outlast the client's timeout of 3 s.
 const WAIT_MAX: Duration = Duration::from_millis(500);
+/// The same while there is no earlier report to fall back on.
+const FIRST_WAIT_MAX: Duration = Duration::from_millis(2500);
 /// With this field, a request for the table also gets the modes of whole groups, as those of [`ALL_TOPICS`].
 const WITH_GROUPS: &str = "withGroups";
 const ALL_TOPICS: &str = "*";
@@ -86,11 +88,11 @@ fn reported(features: &Features, topic: &str, group: &str) -> Vec<SetMessageRequ
     entries.cloned().collect()
 }
 
-/// Begins a round of requests if one is due. After [`WAIT_MAX`], the round continues in the background.
+/// Begins a round of requests if one is due. One that takes too long continues in the background.
 fn refresh(features: &Arc<Features>) {
     let shared = &features.shared;
     let now = shared.steady();
-    {
+    let patience = {
         let mut peers = features.routes.modes.lock();
         if peers
             .asked_at
@@ -99,7 +101,12 @@ fn refresh(features: &Arc<Features>) {
             return;
         }
         peers.asked_at = Some(now);
-    }
+        if peers.is_known {
+            WAIT_MAX
+        } else {
+            FIRST_WAIT_MAX
+        }
+    };
     let features = Arc::clone(features);
     let (report_end, ended) = oneshot::channel();
     let round = async move {
@@ -113,7 +120,7 @@ fn refresh(features: &Arc<Features>) {
         .wait_for_peer((usize::MAX, 0), round)
         .is_ok()
     {
-        _ = process.block_on(async { timeout(WAIT_MAX, ended).await });
+        _ = process.block_on(async { timeout(patience, ended).await });
     }
 }
 

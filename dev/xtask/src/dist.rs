@@ -266,7 +266,7 @@ mod tests {
     fn unknown_incomplete_and_contradictory_options_are_refused() {
         let parse = |words| Options::parse(words, Processor::named("amd64").unwrap());
         let both = parse(&["--arch", "amd64,arm64"]).unwrap();
-        assert_eq!(both.processors, image::PROCESSORS);
+        assert_eq!(both.processors, crate::processor::PROCESSORS);
         assert!(parse(&["--push", "yes"]).is_err());
         assert!(parse(&["--out"]).is_err());
         assert!(parse(&["--arch", "arm64", "--program", "rocketmq"]).is_err());

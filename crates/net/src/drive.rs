@@ -22,7 +22,7 @@ use rmq_protocol::remoting::{Command, FrameError, Header, HeaderError, Split, sp
 use crate::buffers;
 use crate::endpoint::Endpoint;
 use crate::inbound::{Inbound, Scratch};
-use crate::outbound::Phase;
+use crate::outbound::{DirectWrite, Phase};
 use crate::service::{GROUP_MAX, GROUP_REPLY_BYTES, Outbox, Request};
 use crate::share::{REQUEST_WORK, Share};
 use crate::socket::Socket;
@@ -123,6 +123,9 @@ impl Driver {
             opened: false,
             half_closed: false,
         };
+        if side == Side::Listener {
+            (io.socket.conn.outbound).allow_direct_writes(io.direct_write());
+        }
         Self {
             inbound: Inbound::default(),
             place: None,
@@ -287,6 +290,19 @@ impl Future for Driver {
 }
 
 impl Io {
+    /// Those who keep the connection do not keep its socket open.
+    fn direct_write(&self) -> DirectWrite {
+        let socket = Arc::downgrade(&self.socket);
+        let endpoint = Arc::downgrade(&self.endpoint);
+        Box::new(move |bytes| {
+            let (Some(socket), Some(endpoint)) = (socket.upgrade(), endpoint.upgrade()) else {
+                return 0;
+            };
+            socket.conn.touch(endpoint.tick());
+            socket.try_write(bytes)
+        })
+    }
+
     fn reads_while_blocked(&self) -> bool {
         self.side == Side::Client && self.replied < GROUP_REPLY_BYTES
     }

@@ -12,7 +12,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 use crate::mailbox::Mailbox;
-use crate::share;
+use crate::{roaming, share};
 
 /// Tasks that run between two looks at the sockets.
 const EVENT_INTERVAL: u32 = 128;
@@ -66,13 +66,19 @@ impl IoThreads {
     }
 
     fn spawn(&mut self, name: String) -> io::Result<Seat> {
+        let mailbox = Arc::new(Mailbox::default());
+        let note = |event: fn(&Mailbox)| {
+            let mailbox = Arc::clone(&mailbox);
+            move || event(&mailbox)
+        };
         let runtime = Builder::new_current_thread()
             .enable_all()
             .event_interval(EVENT_INTERVAL)
+            .on_thread_park(note(Mailbox::note_asleep))
+            .on_thread_unpark(note(Mailbox::note_awake))
             .build()?;
         // It ends with the runtime.
         runtime.spawn(share::usher());
-        let mailbox = Arc::new(Mailbox::default());
         let handle = runtime.handle().clone();
         let seat = Seat {
             handle,
@@ -80,6 +86,7 @@ impl IoThreads {
         };
         let (stop, stopped) = oneshot::channel::<()>();
         let thread = thread::Builder::new().name(name).spawn(move || {
+            roaming::host_here(runtime.handle());
             runtime.block_on(async {
                 tokio::select! {
                     // Both a signal and a dropped sender mean the end.

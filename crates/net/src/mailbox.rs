@@ -7,10 +7,15 @@
 
 use std::future::poll_fn;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
 use std::task::{Poll, Waker};
 use std::thread::{self, ThreadId};
 
 use parking_lot::Mutex;
+
+/// Writes that other threads make for this one during one sleep. Beyond that it is woken: one wake-up then serves
+/// many replies, and the others have their own work.
+const DIRECT_WRITES_MAX: u8 = 4;
 
 #[derive(Debug, Default)]
 struct State {
@@ -25,9 +30,27 @@ struct State {
 pub(crate) struct Mailbox {
     state: Mutex<State>,
     owner: OnceLock<ThreadId>,
+    /// Zero unless the thread sleeps.
+    direct_writes_left: AtomicU8,
 }
 
 impl Mailbox {
+    /// The thread has no task to run.
+    pub(crate) fn note_asleep(&self) {
+        self.direct_writes_left.store(DIRECT_WRITES_MAX, SeqCst);
+    }
+
+    /// The thread is about to run tasks.
+    pub(crate) fn note_awake(&self) {
+        self.direct_writes_left.store(0, SeqCst);
+    }
+
+    /// Whether the thread sleeps, and the caller should write to one of its sockets instead of waking it.
+    pub(crate) fn grants_direct_write(&self) -> bool {
+        let left = &self.direct_writes_left;
+        (left.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1))).is_ok()
+    }
+
     /// Wakes a task of the thread, sooner or later.
     pub(crate) fn wake(&self, waker: Waker) {
         if self.owner.get() == Some(&thread::current().id()) {
@@ -67,7 +90,7 @@ impl Mailbox {
 mod tests {
     use std::pin::pin;
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::AtomicUsize;
     use std::task::{Context, Wake};
 
     use super::*;
@@ -77,7 +100,7 @@ mod tests {
 
     impl Wake for Count {
         fn wake(self: Arc<Self>) {
-            self.0.fetch_add(1, Ordering::SeqCst);
+            self.0.fetch_add(1, SeqCst);
         }
     }
 
@@ -95,9 +118,9 @@ mod tests {
             thread::scope(|scope| {
                 scope.spawn(|| (0..5).for_each(|_| mailbox.wake(waker.clone())));
             });
-            assert_eq!(bell.0.load(Ordering::SeqCst), round);
+            assert_eq!(bell.0.load(SeqCst), round);
             assert!(deliver.as_mut().poll(&mut cx).is_pending());
-            assert_eq!(task.0.load(Ordering::SeqCst), 5 * round);
+            assert_eq!(task.0.load(SeqCst), 5 * round);
         }
     }
 
@@ -113,6 +136,6 @@ mod tests {
                 .is_pending()
         );
         mailbox.wake(waker);
-        assert_eq!(task.0.load(Ordering::SeqCst), 1);
+        assert_eq!(task.0.load(SeqCst), 1);
     }
 }

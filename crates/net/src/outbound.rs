@@ -1,13 +1,16 @@
 //! The bounded buffer through which other threads send on a connection, and its life phase.
 //!
 //! Invariant: bytes here plus bytes the connection's task has taken but not yet written never
-//! exceed the bound; the sender that would pass it closes the connection instead. It does no IO.
+//! exceed the bound; the sender that would pass it closes the connection instead.
+//!
+//! While the connection's thread sleeps, a sender writes a small frame to the socket itself. That cannot come between
+//! the bytes of another: a task that sleeps with nothing unsent takes the lock here before it writes again.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Waker};
 
-use bytes::BytesMut;
+use bytes::{Buf as _, BytesMut};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::mailbox::Mailbox;
@@ -17,6 +20,11 @@ use crate::{SendError, buffers};
 pub(crate) const KEPT_BYTES_MAX: usize = 4 * 1024;
 /// Up to here bytes are copied out, beyond it the buffer itself changes hands.
 const COPIED_BYTES_MAX: usize = 64 * 1024;
+/// Up to here a write costs a sender about as much as waking the connection's thread.
+const DIRECT_BYTES_MAX: usize = 16 * 1024;
+
+/// Writes as much as the socket takes without waiting, and says how much that was.
+pub(crate) type DirectWrite = Box<dyn Fn(&[u8]) -> usize + Send + Sync>;
 
 /// How far a connection is on its way to its end; it only moves forward.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +57,7 @@ pub(crate) struct Outbound {
     kept_max: usize,
     /// Of the io thread the connection lives on; without one its task is woken directly.
     mailbox: Option<Arc<Mailbox>>,
+    direct_write: OnceLock<DirectWrite>,
 }
 
 impl fmt::Debug for Outbound {
@@ -68,12 +77,36 @@ impl Outbound {
             bytes_max,
             kept_max: KEPT_BYTES_MAX,
             mailbox,
+            direct_write: OnceLock::new(),
         }
     }
 
     /// The same, keeping a buffer of up to `kept_max` bytes for the next frames.
     pub(crate) fn keeping(self, kept_max: usize) -> Self {
         Self { kept_max, ..self }
+    }
+
+    /// Lets senders write to the socket while the connection's thread sleeps.
+    pub(crate) fn allow_direct_writes(&self, write: DirectWrite) {
+        self.direct_write.get_or_init(|| write);
+    }
+
+    /// Whether all waiting bytes have left, so that the task can sleep on.
+    fn write_directly(&self, state: &mut State) -> bool {
+        let (Some(write), Some(mailbox)) = (self.direct_write.get(), &self.mailbox) else {
+            return false;
+        };
+        let is_at_rest = state.waker.is_some() && !state.blocked;
+        if !is_at_rest || state.bytes.len() > DIRECT_BYTES_MAX || !mailbox.grants_direct_write() {
+            return false;
+        }
+        let written = write(&state.bytes);
+        if written < state.bytes.len() {
+            state.bytes.advance(written);
+            return false;
+        }
+        empty(&mut state.bytes, self.kept_max);
+        true
     }
 
     fn wake(&self, waker: Option<Waker>) {
@@ -137,6 +170,8 @@ impl Outbound {
         if full {
             state.bytes = BytesMut::new();
             state.phase = Phase::Closed;
+        } else if self.write_directly(&mut state) {
+            return Ok(());
         }
         let waker = if full || !state.blocked {
             state.waker.take()
@@ -203,6 +238,10 @@ fn take(waiting: &mut BytesMut, unsent: &mut BytesMut, kept_max: usize) {
     }
     buffers::lend(unsent);
     unsent.extend_from_slice(waiting);
+    empty(waiting, kept_max);
+}
+
+fn empty(waiting: &mut BytesMut, kept_max: usize) {
     if waiting.capacity() > kept_max {
         *waiting = BytesMut::new();
     } else {
@@ -229,6 +268,65 @@ mod tests {
 
     fn push(outbound: &Outbound, bytes: &[u8]) -> Result<(), SendError> {
         outbound.push(|buf| buf.extend_from_slice(bytes))
+    }
+
+    /// A connection whose thread sleeps, and whose socket takes `room` bytes.
+    struct Sleeping {
+        outbound: Outbound,
+        mailbox: Arc<Mailbox>,
+        socket: Arc<Mutex<Vec<u8>>>,
+    }
+
+    impl Sleeping {
+        fn with(room: usize) -> Self {
+            let mailbox = Arc::new(Mailbox::default());
+            let outbound = Outbound::new(1024, Some(Arc::clone(&mailbox)));
+            let socket = Arc::new(Mutex::new(Vec::new()));
+            let written = Arc::clone(&socket);
+            outbound.allow_direct_writes(Box::new(move |bytes| {
+                let count = bytes.len().min(room - written.lock().len());
+                written.lock().extend(&bytes[..count]);
+                count
+            }));
+            outbound.collect(&Context::from_waker(Waker::noop()), &mut BytesMut::new());
+            mailbox.note_asleep();
+            Self {
+                outbound,
+                mailbox,
+                socket,
+            }
+        }
+
+        /// What senders wrote themselves of these frames, a bar, and what they left to the task.
+        fn send(&self, frames: &str) -> String {
+            for frame in frames.split(' ') {
+                push(&self.outbound, frame.as_bytes()).unwrap();
+            }
+            let left = self.outbound.state.lock().bytes.clone();
+            format!(
+                "{}|{}",
+                self.socket.lock().escape_ascii(),
+                left.escape_ascii()
+            )
+        }
+    }
+
+    #[test]
+    fn a_few_frames_leave_without_their_sleeping_thread_and_the_rest_follows_in_order() {
+        assert_eq!(Sleeping::with(99).send("a b c d e f"), "abcd|ef");
+        assert_eq!(Sleeping::with(3).send("ab cd ef"), "abc|def");
+    }
+
+    #[test]
+    fn nobody_else_writes_while_the_thread_runs_or_its_task_has_unsent_bytes() {
+        let awake = Sleeping::with(99);
+        awake.mailbox.note_awake();
+        assert_eq!(awake.send("a"), "|a");
+
+        let blocked = Sleeping::with(99);
+        let cx = Context::from_waker(Waker::noop());
+        blocked.outbound.collect(&cx, &mut "half a frame".into());
+        assert_eq!(blocked.send("a"), "|a");
     }
 
     #[test]

@@ -32,7 +32,7 @@ const SEND_FLAGS: SendFlags = SendFlags::empty();
 #[derive(Debug)]
 pub(crate) struct Socket {
     stream: TcpStream,
-    /// Never contended: the task and the turn run on the same thread.
+    /// Never contended: another thread writes only while the task sleeps.
     tls: Option<Box<Mutex<Session>>>,
     pub(crate) conn: Arc<Connection>,
     /// Bytes that the turn has written and the task has not counted yet. Only one thread uses it.
@@ -81,6 +81,16 @@ impl Socket {
                 return Poll::Ready(sent);
             }
         }
+    }
+
+    /// Writes once without involving the task, whose own write meets a full or broken socket again.
+    #[inline]
+    pub(crate) fn try_write(&self, bytes: &[u8]) -> usize {
+        let written = match &self.tls {
+            None => self.send(bytes),
+            Some(tls) => self.encrypt(tls, bytes),
+        };
+        written.unwrap_or(0)
     }
 
     /// Chooses whether closing the socket resets the connection, or sends what is left and ends the stream. The
@@ -181,12 +191,7 @@ impl Peer for Socket {
 
     #[inline]
     fn write_now(&self, bytes: &[u8]) -> usize {
-        // The task's own write meets a full or broken socket again.
-        let written = match &self.tls {
-            None => self.send(bytes),
-            Some(tls) => self.encrypt(tls, bytes),
-        };
-        let written = written.unwrap_or(0);
+        let written = self.try_write(bytes);
         self.written_by_turn.store(written, Ordering::Relaxed);
         written
     }

@@ -68,17 +68,19 @@ impl AckRule {
         position: impl Fn(BrokerId) -> CommitLogOffset,
     ) -> CommitLogOffset {
         let own = position(master);
-        let mut others: Vec<CommitLogOffset> = set
-            .iter()
-            .filter(|id| **id != master)
-            .map(|id| position(*id))
-            .collect();
-        others.sort_unstable_by(|a, b| b.cmp(a));
         let others_needed = self.holders(set.len()) - 1;
-        match others_needed.checked_sub(1) {
-            None => own,
-            Some(last) => others.get(last).copied().unwrap_or_default().min(own),
+        if others_needed == 0 {
+            return own;
         }
+        // A set has a handful of members, and every event comes through here: nothing is allocated.
+        let others = || {
+            set.iter()
+                .filter(|id| **id != master)
+                .map(|id| position(*id))
+        };
+        let is_held =
+            |end: &CommitLogOffset| others().filter(|it| it >= end).count() >= others_needed;
+        others().filter(is_held).max().unwrap_or_default().min(own)
     }
 }
 

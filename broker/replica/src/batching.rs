@@ -2,7 +2,8 @@
 //!
 //! They wait in two cases. A near replica gets a small transfer once it has acknowledged the previous one. A spare
 //! replica, which the quorum does without, gets one every [`WAIT_MILLIS_MAX`]. Replicas are ranked by who acknowledged
-//! the most, and who did so first, so the spare one takes over from a replica that is late.
+//! the most, and who did so first, so the spare one takes over from a replica that is late. With sync flush a round trip
+//! includes a flush. Slow ones vary too much to rely on one replica, so only a near replica makes another one spare.
 //!
 //! **Invariant:** this decides only when bytes are sent, never what counts as acknowledged. Nothing waits for longer
 //! than [`WAIT_MILLIS_MAX`], and nothing waits where a failover would lose it.
@@ -63,10 +64,12 @@ impl Master {
     /// Whether punctual replicas that rank above this one satisfy the rule in every set that may be in force.
     fn is_spare(&self, now: Moment, follower: &Follower) -> bool {
         let rank = |it: &Follower| (it.acked, Reverse(it.place));
+        let is_punctual = |it: &Follower| {
+            it.in_transfer && !it.is_late(now) && (it.is_near || !self.options.sync_flush)
+        };
         self.change.sets().all(|set| {
             let members = set.iter().filter_map(|id| self.followers.get(id));
-            let above = members
-                .filter(|it| it.in_transfer && !it.is_late(now) && rank(it) > rank(follower));
+            let above = members.filter(|it| is_punctual(it) && rank(it) > rank(follower));
             1 + above.count() >= self.rule.holders(set.len())
         })
     }

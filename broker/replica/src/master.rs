@@ -252,8 +252,7 @@ impl Master {
             acknowledged: confirmed.min(epoch.start),
             deposed: false,
             epoch_stored: true,
-            // Flushes form batches already, and vary too much to rely on one replica.
-            batches: !options.sync_flush,
+            batches: true,
             epochs,
         })
     }

@@ -470,6 +470,10 @@ impl Replica {
         end: CommitLogOffset,
         then: Option<(CommitLogOffset, u32)>,
     ) -> ReplicaAction {
+        // Every transfer comes through here, and an old group has many epochs.
+        if self.epochs.last() == self.master_epochs.last() {
+            return self.go_on(now, then);
+        }
         let mut epochs = self.epochs.clone();
         Self::extend(&mut epochs, &self.master_epochs, end);
         self.store(now, epochs, then)
@@ -586,7 +590,13 @@ impl Replica {
     }
 
     fn master_epochs_know(&mut self, epoch: EpochStart) -> Option<()> {
-        if self.master_epochs.entries().contains(&epoch) {
+        if self
+            .master_epochs
+            .entries()
+            .iter()
+            .rev()
+            .any(|it| *it == epoch)
+        {
             return Some(());
         }
         self.master_epochs.push(epoch).ok()
@@ -604,8 +614,16 @@ impl Replica {
             self.phase = Phase::Unlinked;
             return Ok(None);
         }
+        let repetition = ReplicaAction::Acknowledge(self.said);
+        let said_at = self.said_at;
         // The next epoch may begin just here: its entry is stored before the end is acknowledged.
-        Ok(Some(self.adopt(now, end, None)))
+        let next = self.adopt(now, end, None);
+        // With sync flush there is no news before the flush, but the master needs a sign of life.
+        if next == repetition && now.since(said_at) < self.options.heartbeat {
+            self.said_at = said_at;
+            return Ok(None);
+        }
+        Ok(Some(next))
     }
 
     /// The disk has the log up to here.

@@ -41,8 +41,8 @@ pub(crate) fn start(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    // A single I/O thread serves the replicas too, and a send then wakes no other thread. One of several would
-    // save few wake-ups, and would be saturated long before the others.
+    // A single I/O thread reads the replicas' acknowledgements too, in the same turn as requests. One of several
+    // would be saturated long before the others.
     let home = match io_threads {
         [only] => only,
         _ => runtime.handle(),

@@ -37,6 +37,7 @@ use super::{
     requests::{CREDENTIALS_FIELD, HELLO_FIELD, JAVA_UNTIL_FIELD, LOG_MIN_FIELD},
     setback::Setback,
     transport::{Transport, is_tls_failure},
+    uplink::Uplink,
 };
 use crate::{
     config::Identity,
@@ -363,6 +364,14 @@ enum Opening {
     FirstBytes(Transfer, Bytes),
 }
 
+/// What ends a link's wait.
+enum Event {
+    /// So many bytes have come.
+    Read(usize),
+    Flushed,
+    Alarm,
+}
+
 struct Link<'a> {
     shared: &'a Arc<Shared>,
     replication: &'a Arc<Replication>,
@@ -382,19 +391,25 @@ struct Link<'a> {
 }
 
 impl Link<'_> {
-    async fn stream(&mut self, mut stream: Transport) -> Result<Never, End> {
-        let rest = Duration::from_millis(self.replication.options.replica.heartbeat.max(2) / 2);
+    async fn stream(&mut self, transport: Transport) -> Result<Never, End> {
+        let replication = self.replication;
+        let rest = Duration::from_millis(replication.options.replica.heartbeat.max(2) / 2);
+        let uplink = Uplink::new(transport);
         let mut inbox = BytesMut::with_capacity(READ_BYTES);
         // One timer for all turns: postponing it takes no lock.
         let mut alarm = pin!(sleep(rest));
         loop {
-            let mut heard = false;
             alarm.as_mut().reset(Instant::now() + rest);
-            tokio::select! {
-                read = stream.read(&mut inbox) => {
-                    if read? == 0 {
-                        return Err(End::Closed);
-                    }
+            let lent = (!self.is_catching_up).then(|| replication.lend_uplink(uplink.clone()));
+            let event = tokio::select! {
+                read = uplink.read(&mut inbox) => Event::Read(read?),
+                () = replication.flushed.notified() => Event::Flushed,
+                () = &mut alarm => Event::Alarm,
+            };
+            drop(lent);
+            match event {
+                Event::Read(0) => return Err(End::Closed),
+                Event::Read(_) => {
                     while let Some(opening) = self.take(&mut inbox)? {
                         match opening {
                             Opening::Handshake(epochs, end) => self.meet(epochs, end).await?,
@@ -403,14 +418,13 @@ impl Link<'_> {
                             }
                         }
                     }
-                    heard = true;
                 }
-                () = self.replication.flushed.notified() => {
+                Event::Flushed => {
                     let durable = self.shared.store.durable_offset();
                     let next = self.machine(|replica, now| Ok(replica.flushed(now, durable)))?;
                     self.perform(next, &[])?;
                 }
-                () = &mut alarm => {
+                Event::Alarm => {
                     let next = self.machine(|replica, now| Ok(replica.tick(now)))?;
                     self.perform(next, &[])?;
                 }
@@ -418,14 +432,12 @@ impl Link<'_> {
             if let Some(acked) = self.said.take() {
                 if std::mem::take(&mut self.is_catching_up) {
                     self.show_confirmed()?;
-                    metadata::catch_up(self.shared, self.replication).await;
+                    metadata::catch_up(self.shared, replication).await;
                 }
-                let mut out = BytesMut::new();
-                let max_offset = acked.get() as i64;
-                ReplicaFrame::Transfer { max_offset }.write(&mut out);
-                stream.write(&out).await?;
+                uplink.queue(acked);
             }
-            if heard {
+            uplink.send().await?;
+            if matches!(event, Event::Read(_)) {
                 // Only now: this walks records and answers readers, and senders wait for the word above.
                 self.show_confirmed()?;
             }

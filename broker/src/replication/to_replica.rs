@@ -3,7 +3,7 @@
 //! **Invariant:** nobody gets a byte who does not name a registered broker of this group. Ours are
 //! taken at their word, for behind a Service they call from another address than the registered one; a
 //! Java replica must call from that. There is no queue: bytes go from the log to the socket, at most a
-//! window ahead of the replica. A link may share an I/O thread, so it leaves the disk to workers.
+//! window ahead of the replica. A link runs on the I/O thread that appended, so it leaves the disk to workers.
 
 use std::{future::poll_fn, io, net::IpAddr, pin::pin, sync::Arc, task::Poll, time::Duration};
 
@@ -102,7 +102,8 @@ pub(super) async fn accept(shared: Arc<Shared>, replication: Arc<Replication>, m
                 Ok(accepted) if links.len() < LINKS_MAX => {
                     let id = replication.new_link();
                     let serving = serve(Arc::clone(&shared), Arc::clone(&replication), accepted, id);
-                    replication.keep_link(id, links.spawn(within_term(Arc::clone(&replication), serving)));
+                    let serving = within_term(Arc::clone(&replication), serving);
+                    replication.keep_link(id, links.spawn(rmq_net::roaming(serving)));
                 }
                 Ok(accepted) => tracing::warn!(
                     peer = %accepted.peer,

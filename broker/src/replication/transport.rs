@@ -80,6 +80,17 @@ impl Transport {
         }
     }
 
+    /// Writes `unsent`, and takes from it what has left. It is cancel-safe.
+    pub(super) async fn drain(&mut self, unsent: &mut BytesMut) -> io::Result<()> {
+        match self {
+            Self::Plain(stream) => stream.write_all_buf(unsent).await,
+            Self::Tls(stream) => {
+                stream.write_all_buf(unsent).await?;
+                stream.flush().await
+            }
+        }
+    }
+
     /// Writes a head and its body with as few calls as the socket allows.
     pub(super) async fn write_frame(&mut self, head: &[u8], body: &[u8]) -> io::Result<()> {
         match self {

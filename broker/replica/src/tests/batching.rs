@@ -95,14 +95,21 @@ fn transfers_to_a_distant_replica_stay_pipelined() {
 }
 
 #[test]
-fn nothing_waits_under_async_replication_under_sync_flush_or_outside_the_set() {
+fn with_sync_flush_a_replica_is_spare_only_beside_one_whose_flushes_are_quick() {
     let flushing = MasterOptions {
         sync_flush: true,
         ..options(QUORUM)
     };
+    let mut master = group(flushing, &[1, 2, 3]);
+    assert_eq!(sent(&mut master, 101, 210), [10, 0]);
+    ack(&mut master, 104, 2, 210);
+    assert_eq!(sent(&mut master, 104, 220), [10, 20]);
+}
+
+#[test]
+fn nothing_waits_under_async_replication_or_outside_the_set() {
     for mut master in [
         group(options(AckRule::Async), &[1, 2, 3]),
-        group(flushing, &[1, 2, 3]),
         group(options(QUORUM), &[1]),
     ] {
         assert_eq!(sent(&mut master, 101, 210), [10, 10]);

@@ -377,13 +377,19 @@ fn with_synchronous_flush_only_what_the_disk_has_is_acknowledged() {
     replica
         .transfer(at(1), LINK, transfer(100, 50, (3, 50), 0))
         .unwrap();
-    assert_eq!(
-        replica.appended(at(2)),
-        Ok(Some(ReplicaAction::Acknowledge(offset(100))))
-    );
+    assert_eq!(replica.appended(at(2)), Ok(None));
     let said = replica.flushed(at(3), offset(130));
     assert_eq!(said, Some(ReplicaAction::Acknowledge(offset(130))));
     assert_eq!(replica.flushed(at(4), offset(130)), None);
+
+    let mut append = |now, from| {
+        let part = transfer(from, 10, (3, 50), 0);
+        replica.transfer(at(now), LINK, part).unwrap();
+        replica.appended(at(now)).unwrap()
+    };
+    assert_eq!(append(2 + options.heartbeat, 150), None);
+    let sign_of_life = append(3 + options.heartbeat, 160);
+    assert_eq!(sign_of_life, said);
 }
 
 #[test]

@@ -31,6 +31,7 @@ use tokio::{sync::Notify, task::AbortHandle};
 use super::change_log::ChangeLog;
 
 pub(crate) use duties::{EXCLUDED, Needs, RoleState};
+pub(crate) use links::Acknowledge;
 pub(crate) use migration::{MigrationRecord, MigrationState, Promoted, Stage};
 pub(crate) use options::Options;
 pub(crate) use told::{Heard, Proposal, Report};
@@ -178,6 +179,8 @@ pub(crate) struct Replication {
     /// There is one.
     pub(crate) proposed: Notify,
     links: Mutex<BTreeMap<LinkId, AbortHandle>>,
+    /// The link to the master, while it waits.
+    uplink: links::Lent,
     last_link: AtomicU64,
     over: AtomicBool,
 }
@@ -251,6 +254,7 @@ impl Replication {
             proposal: Mutex::default(),
             proposed: Notify::new(),
             links: Mutex::default(),
+            uplink: Mutex::default(),
             last_link: AtomicU64::new(0),
             over: AtomicBool::new(false),
         }

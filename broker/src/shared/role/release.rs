@@ -37,7 +37,7 @@ impl Replication {
         });
         match master {
             Some(()) => self.release(shared),
-            None if self.options.replica.sync_flush => self.flushed.notify_one(),
+            None if self.options.replica.sync_flush => self.acknowledge_flush(upto),
             None => {}
         }
     }

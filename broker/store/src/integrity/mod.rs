@@ -56,6 +56,7 @@ pub(crate) struct Integrity {
 
 impl Integrity {
     pub(crate) fn new(sums: Sums, damage: Damage, log_end: u64) -> Self {
+        sums.ignore_from(log_end);
         Self {
             sums,
             damage,

@@ -5,6 +5,7 @@
 //! The offsets in light queues are in [`LightOffsets`]. Methods that name a topic lead there; lists leave them out.
 
 mod by_group;
+mod copy;
 mod file;
 mod java;
 mod new_queues;
@@ -83,6 +84,8 @@ struct State {
     written_at: i64,
     /// Groups whose progress replicas have not heard of, as `topic@group`; none without replicas.
     news: Option<BTreeSet<String>>,
+    /// Room for one key of `news`, so that a repeated commit allocates nothing under the lock.
+    key: String,
 }
 
 /// What became of a commit.
@@ -454,13 +457,14 @@ impl OffsetTable {
 
     /// Queues the progress of every group.
     pub(crate) fn queue_whole(&self, out: &Changes) {
-        let mut keys = Vec::new();
-        for (topic, groups) in &self.lock().topics {
-            keys.extend(groups.keys().map(|group| format!("{topic}@{group}")));
-        }
-        for keys in keys.chunks(GROUPS_MAX) {
-            let change = self.lock().change_of(keys.iter().cloned());
+        let mut slice = self.lock().by_group.after(None, GROUPS_MAX);
+        while !slice.is_empty() {
+            let keys = slice
+                .iter()
+                .map(|(group, topic)| format!("{topic}@{group}"));
+            let change = self.lock().change_of(keys);
             out.push(Self::FILE, change.to_json());
+            slice = self.lock().by_group.after(slice.last(), GROUPS_MAX);
         }
     }
 
@@ -622,29 +626,6 @@ impl OffsetTable {
 }
 
 impl State {
-    /// The version with some rows or with all, to be turned into text outside the lock.
-    fn copy(&self, only: Option<&Subscriptions>) -> Self {
-        let of_topic = |topic: &str, groups: &FxHashSet<Box<str>>| {
-            let queues = |group: &str| self.topics.get(topic)?.get(group).cloned();
-            let rows = groups
-                .iter()
-                .filter_map(|it| Some((it.clone(), queues(it)?)));
-            (topic.into(), rows.collect())
-        };
-        let topics = match only {
-            Some(only) => only
-                .iter()
-                .map(|(topic, groups)| of_topic(topic, groups))
-                .collect(),
-            None => self.topics.clone(),
-        };
-        Self {
-            topics,
-            version: self.version,
-            ..Self::default()
-        }
-    }
-
     fn keys_in(&self, topic: &str) -> impl Iterator<Item = String> {
         let groups = self.topics.get(topic).into_iter().flat_map(FxHashMap::keys);
         groups.map(move |group| format!("{topic}@{group}"))
@@ -715,7 +696,11 @@ impl State {
     fn note(&mut self, topic: &str, group: &str) {
         self.note_unsaved(topic, group);
         if let Some(news) = &mut self.news {
-            news.insert(format!("{topic}@{group}"));
+            self.key.clear();
+            self.key.extend([topic, "@", group]);
+            if !news.contains(&self.key) {
+                news.insert(self.key.clone());
+            }
         }
     }
 

@@ -2,11 +2,14 @@
 //!
 //! **Invariant:** it has exactly the pairs that have a row in the table.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Bound};
+
+/// A group and a topic.
+type Pair = (Box<str>, Box<str>);
 
 /// Pairs of a group and a topic.
 #[derive(Debug, Default)]
-pub(super) struct ByGroup(BTreeSet<(Box<str>, Box<str>)>);
+pub(super) struct ByGroup(BTreeSet<Pair>);
 
 impl ByGroup {
     pub(super) fn add(&mut self, topic: &str, group: &str) {
@@ -17,9 +20,16 @@ impl ByGroup {
         self.0.remove(&(group.into(), topic.into()));
     }
 
+    /// Up to `count` pairs that follow `last`, or else the first ones.
+    pub(super) fn after(&self, last: Option<&Pair>, count: usize) -> Vec<Pair> {
+        let start = last.map_or(Bound::Unbounded, Bound::Excluded);
+        let rest = self.0.range::<Pair, _>((start, Bound::Unbounded));
+        rest.take(count).cloned().collect()
+    }
+
     /// Sorted.
     pub(super) fn topics_of(&self, group: &str) -> impl Iterator<Item = &str> {
-        let first: (Box<str>, Box<str>) = (group.into(), "".into());
+        let first: Pair = (group.into(), "".into());
         let from = self.0.range(first..);
         from.map_while(move |(owner, topic)| (**owner == *group).then_some(&**topic))
     }

@@ -7,11 +7,15 @@
 
 use std::path::{Path, PathBuf};
 
+use parking_lot::MutexGuard;
 use rmq_protocol::{body::ConsumerOffsets, json::JsonError};
 use rmq_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::OffsetTable;
+use super::{
+    OffsetTable,
+    copy::{Extent, pairs, take_unsaved},
+};
 use crate::{
     files::{self, LoadError, PersistError},
     metadata::journal::{Entry, Journal},
@@ -142,26 +146,28 @@ impl OffsetTable {
         self.lock().has_new_start = false;
         self.light.flush()?;
         let mut state = self.lock();
-        let moved = std::mem::take(&mut state.unsaved);
         let is_replaced = std::mem::take(&mut state.is_replaced);
         let is_long = file.journal.bytes() > JOURNAL_FACTOR * file.bytes;
         let may_append = !is_replaced && !is_long && file.bytes > whole_bytes;
         let appends_to = file.checksum.filter(|_| may_append);
-        if moved.is_empty() && !is_replaced && (appends_to.is_some() || file.journal.is_empty()) {
+        let is_saved = state.unsaved.is_empty() && !is_replaced;
+        if is_saved && (appends_to.is_some() || file.journal.is_empty()) {
             return Ok(());
         }
+        let extent = appends_to.map_or(Extent::Whole, |_| Extent::Moved);
+        let Some(mut rows) = take_unsaved(&mut state, extent, MutexGuard::bump) else {
+            drop(state);
+            return self.save(file, now, whole_bytes);
+        };
         // No two writes have the same time, so no two files have the same checksum.
         let after = state.written_at;
         let time = now.millis().max(after.saturating_add(1));
         state.version.timestamp = state.version.timestamp.max(time);
         let data_version = state.version;
-        // Rows depend on each other, such as the two offsets of transactions, so all are of one moment.
-        let rows = state.copy(appends_to.map(|_| &moved));
+        rows.version = data_version;
         drop(state);
         let written = if let Some(checksum) = appends_to {
-            let keys = moved.iter().flat_map(|(topic, groups)| {
-                groups.iter().map(move |group| format!("{topic}@{group}"))
-            });
+            let keys = pairs(&rows.unsaved).map(|(topic, group)| format!("{topic}@{group}"));
             file.journal.append(&Entry {
                 put: vec![rows.change_of(keys)],
                 extra: Some(Base {

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use parking_lot::Mutex;
+use parking_lot::{RwLock, RwLockUpgradableReadGuard};
 use rmq_protocol::body::{MessageRequestModes, SetMessageRequestMode};
 
 use super::changes::Changes;
@@ -15,7 +15,8 @@ use crate::files::{self, LoadError, PersistError};
 #[derive(Debug)]
 pub(crate) struct RequestModes {
     path: PathBuf,
-    table: Mutex<MessageRequestModes>,
+    /// Readers go on while the file is written.
+    table: RwLock<MessageRequestModes>,
     changes: OnceLock<Arc<Changes>>,
 }
 
@@ -29,7 +30,7 @@ impl RequestModes {
         let table = files::read_json(&path, MessageRequestModes::from_json)?.unwrap_or_default();
         Ok(Self {
             path,
-            table: Mutex::new(table),
+            table: RwLock::new(table),
             changes: OnceLock::new(),
         })
     }
@@ -41,10 +42,10 @@ impl RequestModes {
 
     /// Takes a master's table in place of this one; waits for the disk if it is another one.
     pub(crate) fn take_over(&self, whole: MessageRequestModes) -> Result<(), PersistError> {
-        let mut table = self.table.lock();
+        let table = self.table.upgradable_read();
         if *table != whole {
             files::write_json(&self.path, &whole.to_json_pretty())?;
-            *table = whole;
+            *RwLockUpgradableReadGuard::upgrade(table) = whole;
         }
         Ok(())
     }
@@ -52,7 +53,7 @@ impl RequestModes {
     /// The mode set for a topic and group.
     #[must_use]
     pub(crate) fn get(&self, topic: &str, group: &str) -> Option<SetMessageRequestMode> {
-        let table = self.table.lock();
+        let table = self.table.read();
         let groups = table.message_request_mode_map.get(topic)?;
         groups.get(group).cloned()
     }
@@ -87,13 +88,14 @@ impl RequestModes {
     }
 
     fn edit(&self, change: impl FnOnce(&mut MessageRequestModes)) -> Result<(), PersistError> {
-        let mut table = self.table.lock();
+        let table = self.table.upgradable_read();
         let mut next = table.clone();
         change(&mut next);
         if next == *table {
             return Ok(());
         }
         files::write_json(&self.path, &next.to_json_pretty())?;
+        let mut table = RwLockUpgradableReadGuard::upgrade(table);
         if let Some(changes) = self.changes.get() {
             changes.push(Self::FILE, next.to_json());
         }
@@ -112,14 +114,14 @@ impl RequestModes {
 
     /// Queues the whole table as one change.
     pub(crate) fn queue_whole(&self, out: &Changes) {
-        let table = self.table.lock();
+        let table = self.table.read();
         out.push(Self::FILE, table.to_json());
     }
 
     /// How many modes are set.
     #[must_use]
     pub(crate) fn len(&self) -> usize {
-        let table = self.table.lock();
+        let table = self.table.read();
         let topics = table.message_request_mode_map.values();
         topics.map(std::collections::BTreeMap::len).sum()
     }
@@ -127,6 +129,22 @@ impl RequestModes {
     /// The whole table.
     #[must_use]
     pub(crate) fn all(&self) -> MessageRequestModes {
-        self.table.lock().clone()
+        self.table.read().clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_edit_keeps_out_other_edits_but_no_reader() {
+        let folder = tempfile::tempdir().unwrap();
+        let modes = RequestModes::open(folder.path()).unwrap();
+        let check = |_: &mut MessageRequestModes| {
+            assert!(modes.table.try_read().is_some());
+            assert!(modes.table.try_upgradable_read().is_none());
+        };
+        modes.edit(check).unwrap();
     }
 }

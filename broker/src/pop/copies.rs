@@ -154,10 +154,9 @@ fn prepare(shared: &Shared, cell: &Cell, copy: Copy) -> Result<Ready, Copied> {
 /// the group, which must therefore stop one attempt earlier to get a dead letter.
 fn retries_of(shared: &Shared, config: &SubscriptionGroupConfig, place: &Place) -> Option<u32> {
     const JAVA_RETRIES: u32 = 16;
-    let modes = shared.tables.modes();
-    let of_topic = || Some(modes.get(place.topic.as_str(), place.group.as_str())?.mode);
+    let stated = (shared.tables).stated_mode(place.topic.as_str(), place.group.as_str());
     let of_broker = shared.settings.get().default_message_request_mode.into();
-    let mode = config.mode().or_else(of_topic).unwrap_or(of_broker);
+    let mode = stated.unwrap_or(of_broker);
     match retry_max(config.retry_max_times)? {
         JAVA_RETRIES if mode == MessageRequestMode::Pop => Some(JAVA_RETRIES - 1),
         other => Some(other),

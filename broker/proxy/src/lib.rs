@@ -32,6 +32,7 @@ mod rpc;
 mod rules;
 mod server;
 mod tasks;
+mod threads;
 mod tls;
 mod upkeep;
 mod wire;

@@ -9,13 +9,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use rmq_metrics::Page;
 use rmq_net::tls::Tls;
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::remoting::Serializer;
 use rmq_types::Clock;
 use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::transport::Server;
 
@@ -28,8 +31,10 @@ use crate::proto;
 use crate::proto::v2::messaging_service_server::MessagingServiceServer;
 use crate::remoting::Port;
 use crate::rpc::{Proxy, Rpc};
+use crate::threads::{Threads, spread};
 use crate::tls::{GrpcTls, TlsError};
 use crate::upkeep;
+use crate::wire::Wire;
 
 /// A peer that does not answer a ping is gone.
 const PING_EVERY: Duration = Duration::from_secs(30);
@@ -39,8 +44,10 @@ const HEADER_BYTES_MAX: u32 = 32 * 1024;
 /// Bytes of a stream that a client may send ahead, and of a whole connection.
 const STREAM_WINDOW: u32 = 256 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
-/// The outgoing buffer that stays with each broker's connection: all calls of all clients go through it.
+/// The outgoing buffer that stays with each broker's connection: all calls of a thread go through it.
 const UPSTREAM_BYTES_KEPT: usize = 256 * 1024;
+/// New connections on their way to one thread.
+const HANDED_OVER_MAX: usize = 64;
 
 /// Why a proxy did not start.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +63,9 @@ pub enum StartError {
         /// What the system said.
         source: io::Error,
     },
+    /// The threads.
+    #[error("cannot start threads: {0}")]
+    Threads(#[source] io::Error),
     /// The certificate.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -69,28 +79,43 @@ pub enum StartError {
 pub struct ProxyServer {
     proxy: Arc<Proxy>,
     addr: SocketAddr,
-    serving: JoinHandle<Result<(), tonic::transport::Error>>,
+    serving: JoinSet<()>,
     remoting: Option<Port>,
     health: tonic_health::server::HealthReporter,
     tls: Arc<GrpcTls>,
+    _threads: Threads,
 }
 
 impl ProxyServer {
     /// Starts a proxy that reaches brokers over sockets.
     pub async fn start(options: Options, clock: Arc<dyn Clock>) -> Result<Self, StartError> {
-        let upstream = Arc::new(Client::new(ClientOptions {
-            // Every broker reads both forms, and this one needs no escaping.
-            serializer: Serializer::Binary,
-            outbound_bytes_kept: UPSTREAM_BYTES_KEPT,
-            unacked_max: crate::backend::UNACKED_MAX,
-            security: Tls::open(&options.remoting_tls)?.client_security(),
-            ..ClientOptions::default()
-        }));
-        Self::start_with(options, Arc::new(Running::new(clock)), upstream).await
+        let threads = Threads::start(options.threads).map_err(StartError::Threads)?;
+        let security = Tls::open(&options.remoting_tls)?.client_security();
+        let upstream = threads.upstream(|| {
+            Client::new(ClientOptions {
+                // Every broker reads both forms, and this one needs no escaping.
+                serializer: Serializer::Binary,
+                outbound_bytes_kept: UPSTREAM_BYTES_KEPT,
+                unacked_max: crate::backend::UNACKED_MAX,
+                security: security.clone(),
+                ..ClientOptions::default()
+            })
+        });
+        Self::start_on(threads, options, Arc::new(Running::new(clock)), upstream).await
     }
 
     /// Starts a proxy with these clocks and this way to brokers.
     pub async fn start_with(
+        options: Options,
+        clock: Arc<dyn Clocks>,
+        upstream: Arc<dyn Upstream>,
+    ) -> Result<Self, StartError> {
+        let threads = Threads::start(options.threads).map_err(StartError::Threads)?;
+        Self::start_on(threads, options, clock, upstream).await
+    }
+
+    async fn start_on(
+        threads: Threads,
         options: Options,
         clock: Arc<dyn Clocks>,
         upstream: Arc<dyn Upstream>,
@@ -130,13 +155,6 @@ impl ProxyServer {
                 .add_service(older)
                 .prepare(),
         };
-        let server = Server::builder()
-            .http2_keepalive_interval(Some(PING_EVERY))
-            .http2_keepalive_timeout(Some(PING_WITHIN))
-            .http2_max_header_list_size(HEADER_BYTES_MAX)
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW)
-            .max_concurrent_streams(limits.streams_per_connection_max);
         let remoting = Port::open(&proxy, addr)?;
         if let Some(port) = &remoting {
             tracing::info!(address = %port.addr(), "listening for remoting (4.x) clients");
@@ -149,19 +167,22 @@ impl ProxyServer {
             tls.acceptor.clone(),
             proxy.options.proxy_protocol,
         );
-        let mut stopping = proxy.stopping.subscribe();
-        let stop = async move {
-            // The proxy holds the sender: the channel cannot close before it is told.
-            let _ = stopping.wait_for(|stop| *stop).await;
-        };
-        let serve = server.serve_with_incoming_shutdown(front, incoming, stop);
+        let mut serving = JoinSet::new();
+        let mut inlets = Vec::new();
+        for runtime in threads.runtimes() {
+            let (inlet, connections) = mpsc::channel(HANDED_OVER_MAX);
+            serving.spawn_on(serve(front.clone(), connections), &runtime);
+            inlets.push(inlet);
+        }
+        serving.spawn(spread(incoming, inlets));
         Ok(Self {
             proxy,
             addr,
-            serving: spawn(serve),
+            serving,
             remoting,
             health,
             tls,
+            _threads: threads,
         })
     }
 
@@ -196,10 +217,9 @@ impl ProxyServer {
             0 => deadline,
             _ => deadline - patience / 10,
         };
-        match tokio::time::timeout_at(calls_until, &mut self.serving).await {
-            Ok(Ok(Ok(()))) => {}
-            Ok(ended) => tracing::warn!(?ended, "the gRPC server stopped with an error"),
-            Err(_) => self.serving.abort(),
+        let served = async { while self.serving.join_next().await.is_some() {} };
+        if tokio::time::timeout_at(calls_until, served).await.is_err() {
+            self.serving.abort_all();
         }
         self.proxy.release_renewed();
         if let Some(port) = self.remoting.take() {
@@ -210,18 +230,27 @@ impl ProxyServer {
     }
 }
 
-impl Drop for ProxyServer {
-    fn drop(&mut self) {
-        self.serving.abort();
-    }
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "awaited by `shutdown` and aborted by `drop`: a set of one"
-)]
-fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-    tokio::spawn(task)
+/// Serves the connections of one thread, until the proxy stops and their calls have ended.
+// Not an `async fn`, which would be compiled in the crate that awaits it. The binary's is not optimised for speed.
+fn serve(front: Front, connections: mpsc::Receiver<io::Result<Wire>>) -> BoxFuture<'static, ()> {
+    let server = Server::builder()
+        .http2_keepalive_interval(Some(PING_EVERY))
+        .http2_keepalive_timeout(Some(PING_WITHIN))
+        .http2_max_header_list_size(HEADER_BYTES_MAX)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_concurrent_streams(front.proxy.options.limits.streams_per_connection_max);
+    let mut stopping = front.proxy.stopping.subscribe();
+    let stop = async move {
+        // The proxy holds the sender: the channel cannot close before it is told.
+        let _ = stopping.wait_for(|stop| *stop).await;
+    };
+    let served = server.serve_with_incoming_shutdown(front, ReceiverStream::new(connections), stop);
+    Box::pin(async move {
+        if let Err(error) = served.await {
+            tracing::warn!(%error, "the gRPC server stopped with an error");
+        }
+    })
 }
 
 /// Says how a proxy is.

@@ -4,6 +4,7 @@
 //! or does not finish its greeting, within [`HANDSHAKE_TIMEOUT`] is dropped. Bytes that were read ahead are
 //! kept only until they are asked for: an idle connection holds none. They are given out in turns.
 
+mod output;
 #[cfg(test)]
 mod tests;
 mod turn;
@@ -21,6 +22,7 @@ use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::transport::server::{Connected, TcpConnectInfo};
 
+use self::output::Output;
 use self::turn::Turn;
 
 /// Most bytes of one read. HTTP/2 asks for 8 KiB at a time, which would be a system call for a few sends.
@@ -36,12 +38,28 @@ enum State {
     Broken,
 }
 
+impl State {
+    /// The socket, once it is known how to use it.
+    fn open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Transport>>> {
+        if let Self::Accepting(accept) = self {
+            let accepted = ready!(accept.as_mut().poll(cx));
+            *self = Self::Broken;
+            *self = Self::Open(accepted?.into_transport());
+        }
+        match self {
+            Self::Open(socket) => Poll::Ready(Ok(Pin::new(&mut **socket))),
+            _ => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
+        }
+    }
+}
+
 /// See the module.
 pub(crate) struct Wire {
     state: State,
     /// Read from the socket, and not asked for yet.
     ahead: Bytes,
     turn: Turn,
+    output: Output,
     pub(crate) info: TcpConnectInfo,
     /// Counts the connection until it is dropped.
     _seat: OwnedSemaphorePermit,
@@ -58,26 +76,18 @@ impl Wire {
             local_addr: stream.local_addr().ok().map(rmq_net::canonical),
             remote_addr: Some(client),
         };
-        let accept = async move { tls.accept(stream, client, HANDSHAKE_TIMEOUT).await };
+        let accept = async move {
+            // From here on, the thread that serves the connection also polls its socket.
+            let stream = TcpStream::from_std(stream.into_std()?)?;
+            tls.accept(stream, client, HANDSHAKE_TIMEOUT).await
+        };
         Self {
             state: State::Accepting(Box::pin(accept)),
             ahead: Bytes::new(),
             turn: Turn::default(),
+            output: Output::default(),
             info,
             _seat: seat,
-        }
-    }
-
-    /// The socket, once it is known how to use it.
-    fn open(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Transport>>> {
-        if let State::Accepting(accept) = &mut self.state {
-            let accepted = ready!(accept.as_mut().poll(cx));
-            self.state = State::Broken;
-            self.state = State::Open(accepted?.into_transport());
-        }
-        match &mut self.state {
-            State::Open(socket) => Poll::Ready(Ok(Pin::new(&mut **socket))),
-            _ => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
     }
 
@@ -85,7 +95,7 @@ impl Wire {
     fn read_ahead(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Bytes>> {
         SCRATCH.with_borrow_mut(|scratch| {
             let mut read = ReadBuf::new(scratch);
-            ready!(ready!(self.open(cx))?.poll_read(cx, &mut read))?;
+            ready!(ready!(self.state.open(cx))?.poll_read(cx, &mut read))?;
             Poll::Ready(Ok(Bytes::copy_from_slice(read.filled())))
         })
     }
@@ -121,19 +131,23 @@ impl AsyncRead for Wire {
 
 impl AsyncWrite for Wire {
     fn poll_write(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.open(cx))?.poll_write(cx, buf)
+        self.poll_write_vectored(cx, &[io::IoSlice::new(buf)])
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.open(cx))?.poll_flush(cx)
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Self { state, output, .. } = self.get_mut();
+        let socket = ready!(state.open(cx))?;
+        output.poll_flush(cx, socket)
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let State::Open(socket) = &mut self.state {
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Self { state, output, .. } = self.get_mut();
+        if let State::Open(socket) = state {
+            ready!(output.poll_drain(cx, Pin::new(&mut **socket)))?;
             return Pin::new(&mut **socket).poll_shutdown(cx);
         }
         // Nothing was said: dropping the socket ends it.
@@ -141,15 +155,16 @@ impl AsyncWrite for Wire {
     }
 
     fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.open(cx))?.poll_write_vectored(cx, bufs)
+        let Self { state, output, .. } = self.get_mut();
+        let socket = ready!(state.open(cx))?;
+        output.poll_write(cx, socket, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
-        // Both kinds of socket take several buffers at a time.
         true
     }
 }

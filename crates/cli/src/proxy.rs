@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// How long after a pod's SIGTERM its Service may still send it new connections.
 const ENDPOINT_REMOVAL: Duration = Duration::from_secs(5);
+/// Each thread has buffers and a connection to every broker, also in a small pod on a large host.
+const THREADS_MAX: usize = 16;
 /// Where the Java proxy has its metrics.
 const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 5557);
 /// `remotingAccessAddr` where the file has none: in a pod it may be made of the node's address.
@@ -94,7 +96,11 @@ pub(crate) fn within_broker(
 
 fn read(defaults: Options, mut sources: Sources) -> anyhow::Result<Outcome<Options>> {
     role::fall_back_on(&mut sources, ACCESS_ADDR, "remotingAccessAddr");
-    Ok(defaults.read_over(&sources, rmq_broker::container_memory())?)
+    let mut read = defaults.read_over(&sources, rmq_broker::container_memory())?;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    // One core is left to the kernel's work on the sockets.
+    read.config.threads = (cores - 1).clamp(1, THREADS_MAX);
+    Ok(read)
 }
 
 fn configure(args: &ProxyArgs) -> anyhow::Result<Outcome<Options>> {
@@ -122,11 +128,9 @@ fn configure(args: &ProxyArgs) -> anyhow::Result<Outcome<Options>> {
 struct Server(ProxyServer);
 
 impl Running for Server {
-    /// Clients are served on the runtime itself: a thread for every two cores, as in a broker, but at
-    /// most two.
+    /// The proxy starts its further threads itself.
     fn threads() -> usize {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        (cores / 2).clamp(1, 2)
+        1
     }
 
     fn addr(&self) -> SocketAddr {

@@ -187,6 +187,8 @@ pub struct Options {
     pub namespace_mode: NamespaceMode,
     /// How long an orderly stop waits for calls.
     pub shutdown_patience: Duration,
+    /// Threads for each of the two ports.
+    pub threads: usize,
     /// How the port of gRPC speaks TLS.
     pub tls: TlsOptions,
     /// TLS of the remoting port, and how the proxy identifies itself to other servers.
@@ -207,6 +209,7 @@ impl Default for Options {
             check_message_type: true,
             namespace_mode: NamespaceMode::Auto,
             shutdown_patience: Duration::from_secs(30),
+            threads: 1,
             tls: TlsOptions::default(),
             remoting_tls: TlsSettings::default(),
         }

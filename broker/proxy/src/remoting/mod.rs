@@ -60,7 +60,7 @@ impl Port {
             RemotingPort::Beside => (beside.port().saturating_sub(1), false),
         };
         let addr = SocketAddr::new(beside.ip(), port);
-        let io = IoThreads::start(1, "proxy-io")
+        let io = IoThreads::start(proxy.options.threads, "proxy-io")
             .map_err(|source| StartError::Listen { addr, source })?;
         let front = Arc::new(Front {
             proxy: Arc::clone(proxy),

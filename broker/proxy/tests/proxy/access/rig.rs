@@ -129,6 +129,7 @@ impl Rig {
         }
         let mut options = Options::read(&sources, u64::MAX).unwrap().config;
         options.remoting = RemotingPort::At(0);
+        options.threads = 3;
         let proxy = Box::pin(ProxyServer::start(options, Arc::new(SystemClock)))
             .await
             .unwrap();

@@ -11,7 +11,7 @@ use crate::cluster::{program, project_root};
 use crate::process::{End, Process};
 use crate::{maven, ports};
 use anyhow::Context as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -31,11 +31,15 @@ pub const SHORT_LIVED: &[&str] = &[
 /// For measurements: as a server is run.
 pub const AS_A_SERVER: &[&str] = &["-server", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC"];
 
+/// Variables that a process gets, beside those of the runner.
+pub(crate) type Environment = Vec<(&'static str, PathBuf)>;
+
 /// The compiled Java project of `e2e/clients/java`.
 #[derive(Clone, Debug)]
 pub struct JavaTools {
     classpath: String,
     machine: &'static [&'static str],
+    environment: Environment,
 }
 
 impl JavaTools {
@@ -54,6 +58,13 @@ impl JavaTools {
         Self::prepare_with(&["-Pgateway"])
     }
 
+    pub(crate) fn with_environment(self, environment: Environment) -> Self {
+        Self {
+            environment,
+            ..self
+        }
+    }
+
     /// The same tools in JVMs that are set as a server's is.
     pub(crate) fn for_servers(self) -> Self {
         let machine = AS_A_SERVER;
@@ -65,6 +76,7 @@ impl JavaTools {
         Ok(Self {
             classpath: maven::classpath(&project, options)?,
             machine: SHORT_LIVED,
+            environment: Environment::new(),
         })
     }
 
@@ -77,6 +89,7 @@ impl JavaTools {
     pub fn program(&self, home: &Path, log_name: &str, main: &str, arguments: &[&str]) -> Command {
         let mut command = Command::new("java");
         command
+            .envs(self.environment.clone())
             .args(self.machine)
             .args(self.arguments(home, log_name, main))
             .args(arguments);

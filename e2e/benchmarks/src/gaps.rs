@@ -6,18 +6,23 @@
 use crate::options::{Options, System};
 use crate::results::{Figure, Figures, Row, Series};
 use anyhow::Context as _;
+use rmq_e2e::cluster::program;
 use rmq_e2e::java::{JavaTools, start_gateway};
 use rmq_e2e::poll::until_done;
+use rmq_e2e::ports;
 use rmq_e2e::process::{End, Process};
 use rmq_e2e::suite::fixtures::group::{Processes as _, Role};
-use rmq_e2e::suite::fixtures::trio::{CLUSTER, Keys, Trio};
+use rmq_e2e::suite::fixtures::trio::{CLUSTER, Keys, Setup, Trio};
 use rmq_e2e::suite::unnoticed::events::{self, Servers};
 use rmq_e2e::suite::unnoticed::{Applications, Endpoints, Ours, now};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 const IN_SYNC: Duration = Duration::from_secs(90);
 /// Java refuses pops without its timer wheel, whose flushes use CPU even when it is empty.
-const RARE_TIMER_FLUSHES: Keys = &[("timerFlushIntervalMs", "60000")];
+pub(crate) const RARE_TIMER_FLUSHES: Keys = &[("timerFlushIntervalMs", "60000")];
 
 pub(crate) const NAMES: [&str; 4] = [
     SWITCHOVER,
@@ -42,7 +47,11 @@ pub(crate) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
             continue;
         }
         let runs = (0..options.rounds).map(|_| match (system, name) {
-            (System::Java, _) => run(Java::start()?, |java, load| play(java, load)),
+            (System::Java, _) => {
+                let setup = Setup::of(RARE_TIMER_FLUSHES);
+                let started = Cluster::start(system, &setup, Applications::start)?;
+                run(started, |java, load| play(java, load))
+            }
             (_, REPLICA) => run(Ours::start()?, Ours::kill_read_replica),
             _ => run(Ours::start()?, |ours, load| play(ours, load)),
         });
@@ -83,22 +92,30 @@ fn run<S>(
     ]))
 }
 
-/// Apache's servers in controller mode with their default replication settings, and their proxy.
-struct Java {
+/// A group of three in controller mode, and a proxy of the same system.
+pub(crate) struct Cluster {
     _proxy: Process,
-    trio: Trio,
+    pub(crate) trio: Trio,
 }
 
-impl Java {
-    fn start() -> anyhow::Result<(Self, Applications)> {
+impl Cluster {
+    pub(crate) fn start(
+        system: System,
+        setup: &Setup,
+        start_clients: impl FnOnce(&Endpoints) -> anyhow::Result<Applications>,
+    ) -> anyhow::Result<(Self, Applications)> {
         // The load is light, and six JVMs with the optimising compiler would saturate a small host.
-        let tools = JavaTools::prepare_with_proxy()?;
-        let trio = Trio::start(Some(&tools), RARE_TIMER_FLUSHES)?;
+        let java = (system == System::Java).then(JavaTools::prepare_with_proxy);
+        let java = java.transpose()?;
+        let trio = Trio::start_with(java.as_ref(), setup)?;
         Applications::create_topics(|arguments| trio.group.admin_verb(arguments).map(drop))?;
         let nodes = &trio.group.cluster;
         let name_servers = nodes.addresses(Role::NameServer).join(";");
-        let (process, proxy) = start_gateway(&tools, nodes.folder.path(), &name_servers, CLUSTER)?;
-        let mut load = Applications::start(&Endpoints {
+        let (process, proxy) = match &java {
+            Some(tools) => start_gateway(tools, nodes.folder.path(), &name_servers, CLUSTER)?,
+            None => start_proxy(nodes.folder.path(), &name_servers)?,
+        };
+        let mut load = start_clients(&Endpoints {
             name_servers,
             proxy,
             network_of: None,
@@ -107,15 +124,27 @@ impl Java {
         std::thread::park_timeout(Duration::from_secs(11));
         trio.await_whole()?;
         load.await_flow()?;
-        let java = Self {
+        let cluster = Self {
             _proxy: process.disposable(),
             trio,
         };
-        Ok((java, load))
+        Ok((cluster, load))
     }
 }
 
-impl Servers for Java {
+/// Returns our proxy and its address.
+fn start_proxy(folder: &Path, name_servers: &str) -> anyhow::Result<(Process, String)> {
+    let address = format!("127.0.0.1:{}", ports::free()?);
+    let mut command = Command::new(program()?);
+    command.args(["proxy", "-n", name_servers, "--listen", &address]);
+    command.args(["--http", "127.0.0.1:0", "--data"]);
+    command.arg(folder.join("proxy"));
+    let process = Process::start("proxy", command, &folder.join("proxy.log"))?;
+    until_done(IN_SYNC, "the proxy", || Ok(TcpStream::connect(&address)?))?;
+    Ok((process, address))
+}
+
+impl Servers for Cluster {
     fn members(&self) -> Vec<String> {
         self.trio.group.cluster.addresses(Role::Broker)
     }

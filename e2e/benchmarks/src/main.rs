@@ -35,6 +35,7 @@ mod security;
 mod timers;
 mod topics;
 mod turns;
+mod waits;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
 use loads::{LOADS, Load, SharedJava};
@@ -79,6 +80,7 @@ fn scenarios() -> Vec<Scenario> {
     add(&catch_up::NAMES, Some(4), One(catch_up::measure));
     add(&["laptop: laptop cluster"], None, One(laptop::measure));
     add(&["failover"], None, Several(failover::measure));
+    add(&["waits"], None, Several(waits::measure));
     add(&["large"], None, Measure::Large);
     add(&gaps::NAMES, None, One(gaps::measure));
     add(

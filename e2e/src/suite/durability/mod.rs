@@ -25,6 +25,7 @@ use rmq_testing::Flush;
 pub use campaign::{CampaignOptions, run_campaign};
 pub use earlier::{baseline_binary, health_baseline_binary, quota_baseline_binary};
 pub use launcher::build_preload;
+pub use stall::hang_volume;
 
 type Play = fn() -> anyhow::Result<String>;
 

@@ -192,7 +192,7 @@ impl Applications {
 
     /// As [`Self::start`], on topics that exist. The start of a topic's name selects its library, and those of one
     /// library must follow each other.
-    pub(crate) fn start_on(topics: &[&'static str], endpoints: &Endpoints) -> anyhow::Result<Self> {
+    pub fn start_on(topics: &[&'static str], endpoints: &Endpoints) -> anyhow::Result<Self> {
         let library_of = |topic: &str| match topic.split('-').next() {
             Some("java5") => Library::Java5,
             Some("java4") => Library::Java4,
@@ -338,7 +338,7 @@ impl Applications {
 
     /// Runs `act`, observes the clients for `watch` more, and then waits until messages flow. `act` returns the
     /// moment, in microseconds since 1970, from which sends could succeed again, if the event has one.
-    pub(crate) fn through(
+    pub fn through(
         &mut self,
         event: &'static str,
         watch: Duration,

@@ -11,7 +11,7 @@ pub(super) const MASTER_KILLED: &str = "master killed and restarted";
 pub(super) const ROLL: &str = "rolling restart";
 
 /// Clients refresh their routes every 30 s. The move to the new route is part of an event.
-pub(crate) const ROUTE_REFRESH: Duration = Duration::from_secs(31);
+pub const ROUTE_REFRESH: Duration = Duration::from_secs(31);
 /// Much shorter than that, so that most clients still hold the route from before the first switchover.
 const BETWEEN_SWITCHOVERS: Duration = Duration::from_secs(2);
 /// Longer than the 3 s after which clients time out a send or repeat a pull.

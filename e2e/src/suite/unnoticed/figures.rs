@@ -36,7 +36,7 @@ pub struct Figures {
     /// Deliveries after a message's first.
     pub(super) repeated: usize,
     /// Acknowledged messages that were never delivered.
-    pub(super) lost: usize,
+    pub lost: usize,
     /// Acknowledged messages that were first delivered before an earlier one of their key.
     pub(super) reordered: usize,
     /// Deliveries that began while another consumer was handling the same queue.

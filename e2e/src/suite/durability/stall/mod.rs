@@ -69,7 +69,7 @@ struct Order {
 
 impl Order {
     /// Returns once the process has applied it.
-    fn give(&self, rig: &Rig, name: &str) -> anyhow::Result<()> {
+    fn give(&self, volume: &Path) -> anyhow::Result<()> {
         let ports: Vec<String> = self.ports.iter().map(u16::to_string).collect();
         let line = format!(
             "{} {} {} {} {}",
@@ -79,13 +79,28 @@ impl Order {
             self.clock_seconds,
             ports.join(" ")
         );
-        let draft = rig.data(name).with_extension("draft");
+        let draft = volume.with_extension("draft");
         let path = draft.with_extension("order");
         std::fs::write(&draft, line)?;
         std::fs::rename(draft, &path)?;
-        let what = format!("{name} applies {self:?}, which needs a dynamically linked binary");
+        let volume = volume.display();
+        let what = format!(
+            "the server of {volume} applies {self:?}, which needs a dynamically linked binary"
+        );
         until_every(SOON, LIMIT, &what, || Ok(!path.exists()))
     }
+}
+
+/// Makes every flush and write of a preloaded server's volume hang, and returns when `time` is over.
+pub fn hang_volume(volume: &Path, time: Duration) -> anyhow::Result<()> {
+    let order = Order {
+        flush_millis: u32::MAX,
+        writes_hang: true,
+        ..Order::default()
+    };
+    order.give(volume)?;
+    std::thread::park_timeout(time);
+    Order::default().give(volume)
 }
 
 /// A fault that is in force.
@@ -144,12 +159,12 @@ impl<'a> Stalled<'a> {
 
     fn order(&mut self, name: &str, order: &Order) -> anyhow::Result<()> {
         self.ordered.push(name.to_owned());
-        order.give(self.rig, name)
+        order.give(&self.rig.data(name))
     }
 
     fn lift_orders(&mut self) -> anyhow::Result<()> {
         let mut names = self.ordered.drain(..);
-        names.try_for_each(|name| Order::default().give(self.rig, &name))
+        names.try_for_each(|name| Order::default().give(&self.rig.data(&name)))
     }
 
     /// Cuts the connections that other members make to this one, and returns the ports of the peers.

@@ -1,6 +1,6 @@
 // Preloaded into the servers of a test, to give one process a slow or hung volume, a wrong clock or lost packets.
 //
-// The runner writes an order beside the process's --data folder, and the process removes it once it is in force:
+// The runner writes an order beside the process's --data folder or E2E_VOLUME, and the process removes it once it is in force:
 //
 //     RUNNER_PID FLUSH_MILLIS WRITES_HANG CLOCK_SECONDS [PORT...]
 //
@@ -196,9 +196,10 @@ __attribute__((constructor)) static void start(int count, char **words) {
         fixed_flush_micros = atol(fixed);
         return;
     }
+    volume = getenv("E2E_VOLUME");
     // `up` and the launcher's shell have a --data too.
-    if (count < 2 || strcmp(words[1], "up") == 0 || strchr(words[1], '/')) return;
-    for (int at = 2; at + 1 < count; at++) {
+    int is_server = count >= 2 && strcmp(words[1], "up") != 0 && !strchr(words[1], '/');
+    for (int at = 2; is_server && at + 1 < count; at++) {
         if (strcmp(words[at], "--data") == 0) volume = words[at + 1];
     }
     char *path;

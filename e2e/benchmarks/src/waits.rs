@@ -1,0 +1,89 @@
+//! How long applications wait when a master is moved, is killed or loses its disk, with our servers and with Java's.
+//!
+//! **Invariant:** both have the recommended settings, and meet the same faults under the same default clients.
+
+use crate::gaps::{Cluster, RARE_TIMER_FLUSHES};
+use crate::options::{Options, System};
+use crate::results::{Figure, Figures, Row, Series};
+use rmq_e2e::process::End;
+use rmq_e2e::suite::durability::{build_preload, hang_volume};
+use rmq_e2e::suite::fixtures::trio::Setup;
+use rmq_e2e::suite::unnoticed::Applications;
+use rmq_e2e::suite::unnoticed::events::{ROUTE_REFRESH, Servers as _};
+use rmq_e2e::suite::unnoticed::figures::EventReport;
+use std::time::Duration;
+
+/// One for each protocol, with its name in the table.
+const CLIENTS: [(&str, &str); 2] = [("java5-plain", "remoting"), ("grpc-plain", "gRPC")];
+const SWITCHOVER: &str = "switchover";
+const KILL: &str = "master killed";
+const HUNG_DISK: &str = "master's disk hangs for 45 s";
+/// Longer than an election and a refresh of the routes.
+const HANGS_FOR: Duration = Duration::from_secs(45);
+
+pub(crate) fn measure(_: &str, options: &Options) -> anyhow::Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    for event in [SWITCHOVER, KILL, HUNG_DISK] {
+        rows.extend(CLIENTS.map(|(_, client)| Row::new(&format!("{event}, {client}"), Vec::new())));
+    }
+    for system in [System::Ours, System::Java] {
+        if !options.wants(system) {
+            continue;
+        }
+        let runs = (0..options.rounds).map(|_| run(system));
+        let runs = runs.collect::<anyhow::Result<Vec<_>>>()?;
+        for (index, row) in rows.iter_mut().enumerate() {
+            let own = runs.iter().map(|run| run[index].clone());
+            row.series.push(Series::new(system.name(), own.collect()));
+        }
+    }
+    for row in &mut rows {
+        row.require_no_failures(System::Ours.name());
+    }
+    Ok(rows)
+}
+
+/// The figures of each event and client, in the order of the rows.
+fn run(system: System) -> anyhow::Result<Vec<Figures>> {
+    let folder = tempfile::tempdir()?;
+    let recommended = [
+        ("flushDiskType", "SYNC_FLUSH"),
+        ("inSyncReplicas", "2"),
+        ("minInSyncReplicas", "2"),
+    ];
+    let own = match system {
+        System::Java => RARE_TIMER_FLUSHES,
+        _ => &[("serverSelectorThreads", "4")],
+    };
+    let setup = Setup::of(&[&recommended, own].concat()).preloading(build_preload(folder.path())?);
+    let (mut cluster, mut load) = Cluster::start(system, &setup, |endpoints| {
+        Applications::start_on(&CLIENTS.map(|(topic, _)| topic), endpoints)
+    })?;
+    load.through(SWITCHOVER, ROUTE_REFRESH, || {
+        cluster.trio.switch_over().map(|()| None)
+    })?;
+    load.through(KILL, ROUTE_REFRESH, || {
+        cluster.trio.await_whole()?;
+        cluster.restart(&cluster.master()?, End::Kill).map(Some)
+    })?;
+    load.through(HUNG_DISK, Duration::ZERO, || {
+        let volume = cluster.trio.group.cluster.data_of(&cluster.master()?);
+        hang_volume(&volume, HANGS_FOR).map(|()| None)
+    })?;
+    let reports = load.finish()?;
+    load.discard_logs()?;
+    Ok(reports.iter().flat_map(figures).collect())
+}
+
+/// An acknowledged message that was never delivered is a failure.
+fn figures(report: &EventReport) -> impl Iterator<Item = Figures> {
+    eprintln!("{report}");
+    report.clients.iter().map(|client| {
+        Figures::from([
+            (Figure::PauseMillis, client.send_pause_millis as f64),
+            (Figure::GapMillis, client.consumer_gap_millis as f64),
+            (Figure::FailedSends, client.failed as f64),
+            (Figure::Failures, client.lost as f64),
+        ])
+    })
+}

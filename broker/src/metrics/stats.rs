@@ -476,7 +476,7 @@ pub(crate) fn reader_key(topic: &str, group: &str) -> String {
     } else {
         group
     };
-    format!("{}@{group}", counted(topic))
+    [counted(topic), "@", group].concat()
 }
 
 #[cfg(test)]

@@ -156,7 +156,7 @@ fn retries_of(shared: &Shared, config: &SubscriptionGroupConfig, place: &Place) 
     const JAVA_RETRIES: u32 = 16;
     let stated = (shared.tables).stated_mode(place.topic.as_str(), place.group.as_str());
     let of_broker = shared.settings.get().default_message_request_mode.into();
-    let mode = stated.unwrap_or(of_broker);
+    let mode = config.mode().or(stated).unwrap_or(of_broker);
     match retry_max(config.retry_max_times)? {
         JAVA_RETRIES if mode == MessageRequestMode::Pop => Some(JAVA_RETRIES - 1),
         other => Some(other),

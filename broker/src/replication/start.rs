@@ -157,7 +157,7 @@ fn hand_over(shared: &Shared) {
         return;
     };
     replication.with_master(|master, _| master.stop_batching());
-    replication.grown.notify_waiters();
+    replication.grown.ring();
     shared.each_subsystem(|it| it.close());
     change_log::replicate_progress(shared);
     let end = shared.store.max_offset();

@@ -88,8 +88,9 @@ impl Drop for Link {
         self.replication
             .with_master(|master, now| master.unlinked(now, id));
         self.replication.wake.notify_one();
+        self.replication.grown.leave(id);
         // A spare replica is needed now.
-        self.replication.grown.notify_waiters();
+        self.replication.grown.ring();
     }
 }
 
@@ -287,11 +288,10 @@ impl Link {
         self.inbox.reserve(ACKS_BYTES);
         // One timer for all turns: each new one that is the runtime's earliest costs a system call.
         let (mut alarm, mut set_for) = (pin!(sleep(Duration::ZERO)), None);
+        replication.grown.join(self.id).await;
         loop {
-            let grown = replication.grown.notified();
-            tokio::pin!(grown);
             // From here on nothing is missed.
-            grown.as_mut().enable();
+            let grown = replication.grown.next_ring();
             let due = self.send_what_is_new().await?;
             if set_for.replace(due) != Some(due) || alarm.is_elapsed() {
                 alarm.as_mut().reset(replication.instant_of(due).into());
@@ -303,7 +303,7 @@ impl Link {
                     }
                     self.take_acks()?;
                 }
-                () = &mut grown => {}
+                () = grown => {}
                 () = &mut alarm => {}
             }
         }

@@ -85,6 +85,8 @@ pub(crate) fn within_broker(
     let mut read = read(defaults, role::read_file(config)?)?;
     let options = &mut read.config;
     options.local = false;
+    // The broker takes half of the cores.
+    options.threads = options.threads.div_ceil(2);
     if options.name_servers.is_empty() && !name_servers.is_empty() {
         options.name_servers = rmq_admin::parse_addresses(name_servers)?;
     }

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread;
 
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
+use tokio::runtime::{self, Handle};
 
 thread_local! {
     /// The runtime of this thread, if it is an I/O thread.
@@ -29,6 +29,7 @@ pub(crate) fn host_here(runtime: &Handle) {
 pub async fn roaming(future: impl Future<Output = ()> + Send + 'static) {
     let owned = Owned(Arc::new(Roamer {
         stage: Mutex::new(Stage::Running(Box::pin(future))),
+        queued_on: Mutex::default(),
         home: Handle::current(),
         owner: poll_fn(|cx| Poll::Ready(cx.waker().clone())).await,
     }));
@@ -45,6 +46,8 @@ enum Stage {
 
 struct Roamer {
     stage: Mutex<Stage>,
+    /// The I/O threads that have yet to poll it.
+    queued_on: Mutex<Vec<runtime::Id>>,
     home: Handle,
     owner: Waker,
 }
@@ -63,6 +66,20 @@ impl Roamer {
         Poll::Ready(())
     }
 
+    fn queue_on(self: Arc<Self>, host: &Handle) {
+        let id = host.id();
+        let mut queued_on = self.queued_on.lock();
+        if queued_on.contains(&id) {
+            return;
+        }
+        queued_on.push(id);
+        drop(queued_on);
+        host.spawn(async move {
+            self.queued_on.lock().retain(|it| *it != id);
+            self.visit();
+        });
+    }
+
     /// An I/O thread never waits for another thread's poll. It leaves the next one to the owner.
     fn visit(self: &Arc<Self>) {
         let _entered = self.home.enter();
@@ -77,7 +94,7 @@ impl Wake for Roamer {
     fn wake(self: Arc<Self>) {
         let host = HOST.try_with(|host| host.get().cloned()).ok().flatten();
         match host.filter(|host| host.id() != self.home.id()) {
-            Some(host) => drop(host.spawn(async move { self.visit() })),
+            Some(host) => self.queue_on(&host),
             None => self.owner.wake_by_ref(),
         }
     }

@@ -5,6 +5,7 @@
 //! times: they end by themselves when this process stands still.
 
 mod duties;
+mod grown;
 mod health;
 mod links;
 mod migration;
@@ -161,7 +162,7 @@ pub(crate) struct Replication {
     /// A task is on its way to the master.
     pub(crate) dials: AtomicBool,
     /// The links to replicas may have something to send.
-    pub(crate) grown: Notify,
+    pub(crate) grown: grown::Grown,
     /// When it did, under this master.
     pub(crate) growth: Mutex<Growth>,
     /// The disk has more of the log.
@@ -244,7 +245,7 @@ impl Replication {
             follows_java: AtomicBool::new(false),
             metadata,
             dials: AtomicBool::new(false),
-            grown: Notify::new(),
+            grown: grown::Grown::default(),
             growth: Mutex::default(),
             flushed: Notify::new(),
             wake: Notify::new(),

@@ -26,7 +26,7 @@ impl Replication {
         if self.is_alone() {
             self.advance(shared);
         }
-        self.grown.notify_waiters();
+        self.grown.ring();
     }
 
     /// The disk has the log up to here. On the flushing thread.

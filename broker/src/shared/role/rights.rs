@@ -79,7 +79,7 @@ impl Replication {
             shared.store.take_appends(false);
             drop(one_at_a_time);
             self.advance(shared);
-            self.grown.notify_waiters();
+            self.grown.ring();
             // Sends that still waited for a replica at the election would be refused.
             self.await_acknowledged(shared.store.log_bounds().end, FENCE_DRAIN_MAX);
             self.fenced.store(true, Ordering::Release);

@@ -197,6 +197,20 @@ mod tests {
     }
 
     #[test]
+    fn the_readme_repeats_the_recommended_settings_and_the_waits() {
+        let mut results: Results = ["group", "waits", "recommended"]
+            .into_iter()
+            .flat_map(sample)
+            .collect();
+        let waits = &mut results.get_mut("waits").unwrap().rows[0];
+        waits.series[0].runs[0].insert(Figure::PauseMillis, 7.0);
+        let text = tables::headline(&results);
+        let commands = text.split("cargo xtask bench ").skip(1);
+        let shown: Vec<_> = commands.filter_map(|it| it.split('`').next()).collect();
+        assert_eq!(shown, ["recommended", "waits"]);
+    }
+
+    #[test]
     fn the_manual_shows_no_earlier_build() {
         let mut results = sample("group");
         let row = &mut results.get_mut("group").unwrap().rows[0];

@@ -51,6 +51,13 @@ const SECTIONS: &[Section] = &[
         ],
     ),
     (
+        "waits",
+        "How long applications wait",
+        "The longest time without an acknowledged send, and without a delivery, for Java's clients at their defaults. The group of three has\n\
+         `flush: Sync`, four I/O threads and two acknowledgements. A killed master is started again at once.",
+        &[PauseMillis, GapMillis, FailedSends],
+    ),
+    (
         "group",
         "A group of three",
         "A group of three in plaintext, with async flush, one I/O thread for every two cores and two acknowledgements, under the default Java producer and push\n\
@@ -68,7 +75,8 @@ const SECTIONS: &[Section] = &[
     (
         "secured",
         "With TLS and credentials",
-        "Three members, two acknowledgements, TLS and credentials, and each system's official client. RocketMQ's producer batches as Kafka's\n\
+        "Three members, two acknowledgements, TLS and credentials, and each system's official client. Our brokers have async flush and one I/O thread.\n\
+         RocketMQ's producer batches as Kafka's\n\
          does, with `autoBatch`, which is not its default. Latency is end to end.",
         &[MessagesPerSecond, CpuMicrosPerMessage, P99Micros],
     ),
@@ -87,20 +95,21 @@ const SECTIONS: &[Section] = &[
     (
         "backlog",
         "Reading a backlog",
-        "Pulls of a backlog that was just written to one broker, at default settings.",
+        "Pulls of a backlog that was just written to one broker, with async flush and one I/O thread.",
         &[MessagesPerSecond, CpuMicrosPerMessage],
     ),
     (
         "catch-up",
-        "Sends beside a reader from disk",
-        "One broker takes 10,000 sends a second while a consumer catches up. A lower `coldReadCpuPercent` protects sends further, and slows\n\
-         the consumer.",
-        &[P99Micros, ConsumedPerSecond],
+        "Catching up from disk",
+        "One broker with async flush and one I/O thread takes 10,000 sends a second while a consumer catches up. A lower `coldReadCpuPercent`\n\
+         protects sends further, and slows the consumer.",
+        &[ConsumedPerSecond],
     ),
     (
         "laptop",
         "A cluster on a laptop",
-        "A new NameServer, broker and proxy: the time until the first message is consumed, and the memory of all processes at rest.",
+        "A new NameServer, broker and proxy, with async flush and one I/O thread: the time until the first message is consumed,\n\
+         and the memory of all processes at rest.",
         &[Millis, ResidentMib],
     ),
     (
@@ -115,7 +124,7 @@ const SECTIONS: &[Section] = &[
         "A large, old group",
         "A group of three with 10,000 topics of 8 queues, 30,000 subscriptions, 80,000 waiting pulls, 200,000 pops in flight, a million timers\n\
          and 1 GB of past offset changes, beside a tenth of all that. Java has the tenth's topics, subscriptions and pulls only. Sends are those\n\
-         of the default Java producer, 50 ms apart; the probe asks for the route after every failure.",
+         of the default Java producer, 50 ms apart; the probe asks for the route after every failure. Brokers have async flush and one I/O thread.",
         &[
             FailedSends,
             PauseMillis,
@@ -175,12 +184,6 @@ const SECTIONS: &[Section] = &[
         &[MessagesPerSecond, P99Micros],
     ),
     (
-        "cost",
-        "The cost of durability",
-        "A group of three. Latency is that of sends at a quarter of its highest rate.",
-        &[MessagesPerSecond, P99Micros, PauseMillis],
-    ),
-    (
         "archive",
         "The archive",
         "One broker with an [archive](operate/backup.md) in MinIO on the same host.",
@@ -200,24 +203,27 @@ const SECTIONS: &[Section] = &[
     ),
 ];
 
+/// The first section that was measured, and how long applications wait.
 pub(super) fn headline(results: &Results) -> String {
-    let is_measured = |section: &&Section| !rows(results, section.0).is_empty();
-    let Some(&(family, _, text, _)) = SECTIONS.iter().find(is_measured) else {
-        return String::new();
-    };
-    let mut own: Vec<Row> = rows(results, family).into_iter().cloned().collect();
-    for row in &mut own {
-        row.series.retain(|it| [OURS, JAVA].contains(&&*it.name));
+    let measured = SECTIONS.iter().filter(|it| !rows(results, it.0).is_empty());
+    let mut parts = vec![bar_chart(results, "docs/")];
+    let mut host = String::new();
+    for (index, &(family, _, text, _)) in measured.enumerate() {
+        let figures: &[Figure] = match (index, family) {
+            (_, "waits") => &[PauseMillis, GapMillis],
+            (0, _) => &[CorePercent, CpuMicrosPerMessage, P99Micros],
+            _ => continue,
+        };
+        let mut own: Vec<Row> = rows(results, family).into_iter().cloned().collect();
+        for row in &mut own {
+            row.series.retain(|it| [OURS, JAVA].contains(&&*it.name));
+        }
+        if let Some(table) = table(&own.iter().collect::<Vec<_>>(), figures) {
+            let method = method(results, family, &mut host);
+            parts.push(format!("{text}\n\n{table}\n\n{method}\n\n"));
+        }
     }
-    let own: Vec<_> = own.iter().collect();
-    let Some(table) = table(&own, &[CorePercent, CpuMicrosPerMessage, P99Micros]) else {
-        return String::new();
-    };
-    let (chart, method) = (
-        bar_chart(results, "docs/"),
-        method(results, family, &mut String::new()),
-    );
-    format!("{chart}{text}\n\n{table}\n\n{method}\n\n")
+    parts.concat()
 }
 
 pub(super) fn page(results: &Results) -> String {
@@ -251,6 +257,7 @@ fn bar_chart(results: &Results, folder: &str) -> String {
 fn table(rows: &[&Row], figures: &[Figure]) -> Option<String> {
     let (mut seen, all) = (BTreeSet::new(), rows.iter().flat_map(|row| &row.series));
     let mut names: Vec<_> = all
+        .filter(|it| figures.iter().any(|figure| it.value(*figure).is_some()))
         .map(|it| &*it.name)
         .filter(|it| seen.insert(*it))
         .collect();

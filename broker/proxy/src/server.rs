@@ -91,15 +91,10 @@ impl ProxyServer {
     pub async fn start(options: Options, clock: Arc<dyn Clock>) -> Result<Self, StartError> {
         let threads = Threads::start(options.threads).map_err(StartError::Threads)?;
         let security = Tls::open(&options.remoting_tls)?.client_security();
-        // The threads share what may wait for a broker that does not read.
-        let whole = ClientOptions::default().outbound_bytes_max;
-        let least = whole.min(options.limits.request_bytes_max.saturating_mul(2));
-        let outbound_bytes_max = least.max(whole / options.threads.max(1));
         let upstream = threads.upstream(|| {
             Client::new(ClientOptions {
                 // Every broker reads both forms, and this one needs no escaping.
                 serializer: Serializer::Binary,
-                outbound_bytes_max,
                 outbound_bytes_kept: UPSTREAM_BYTES_KEPT,
                 unacked_max: crate::backend::UNACKED_MAX,
                 security: security.clone(),

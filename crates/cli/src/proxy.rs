@@ -18,6 +18,8 @@ use std::time::Duration;
 const ENDPOINT_REMOVAL: Duration = Duration::from_secs(5);
 /// Each thread has buffers and a connection to every broker, also in a small pod on a large host.
 const THREADS_MAX: usize = 16;
+/// Twice what a thread may hold for a broker that does not read.
+const MEMORY_PER_THREAD: u64 = 128 << 20;
 /// Where the Java proxy has its metrics.
 const HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 5557);
 /// `remotingAccessAddr` where the file has none: in a pod it may be made of the node's address.
@@ -98,11 +100,17 @@ pub(crate) fn within_broker(
 
 fn read(defaults: Options, mut sources: Sources) -> anyhow::Result<Outcome<Options>> {
     role::fall_back_on(&mut sources, ACCESS_ADDR, "remotingAccessAddr");
-    let mut read = defaults.read_over(&sources, rmq_broker::container_memory())?;
+    let memory = rmq_broker::container_memory();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    // One core is left to the kernel's work on the sockets.
-    read.config.threads = (cores - 1).clamp(1, THREADS_MAX);
+    let mut read = defaults.read_over(&sources, memory)?;
+    read.config.threads = threads_for(cores, memory);
     Ok(read)
+}
+
+/// One core is left to the kernel's work on the sockets.
+fn threads_for(cores: usize, memory: u64) -> usize {
+    let affordable = usize::try_from(memory / MEMORY_PER_THREAD).unwrap_or(usize::MAX);
+    (cores - 1).min(affordable).clamp(1, THREADS_MAX)
 }
 
 fn configure(args: &ProxyArgs) -> anyhow::Result<Outcome<Options>> {
@@ -192,6 +200,13 @@ mod tests {
         let mut line = vec!["proxy", "-c", file.to_str().unwrap()];
         line.extend(more);
         Ok(configure(&Command::parse_from(line).args)?.config)
+    }
+
+    #[test]
+    fn the_threads_follow_the_cores_as_far_as_the_memory_allows() {
+        let threads = [1, 2, 8, 64].map(|cores| threads_for(cores, u64::MAX));
+        assert_eq!(threads, [1, 1, 7, 16]);
+        assert_eq!([64, 512].map(|mib| threads_for(64, mib << 20)), [1, 4]);
     }
 
     #[test]

@@ -35,7 +35,8 @@ const SECTIONS: &[Section] = &[
     (
         "cloud",
         "On a cloud volume",
-        "A group of three with `flush: Sync` and four I/O threads, where each flush takes 2 ms longer.",
+        "A group of three with `flush: Sync` and four I/O threads, where each flush takes 2 ms longer. Apache RocketMQ delivers a message\n\
+         before it is flushed, and this project only afterwards.",
         SYNC_FIGURES,
     ),
     (
@@ -54,7 +55,8 @@ const SECTIONS: &[Section] = &[
         "waits",
         "How long applications wait",
         "The longest time without an acknowledged send, and without a delivery, for Java's clients at their defaults. The group of three has\n\
-         `flush: Sync`, four I/O threads and two acknowledgements. A killed master is started again at once.",
+         `flush: Sync`, four I/O threads and two acknowledgements. A killed master is started again at once. After a hung disk, consumers\n\
+         wait for their pending polls to time out.",
         &[PauseMillis, GapMillis, FailedSends],
     ),
     (

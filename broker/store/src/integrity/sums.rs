@@ -319,6 +319,22 @@ impl<'a> Slots<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::integrity::Integrity;
+    use crate::integrity::damage::{Damage, Ranges};
+
+    #[test]
+    fn an_opened_store_reads_the_slots_of_its_log_and_none_past_its_end() {
+        let root = tempfile::tempdir().unwrap();
+        let sum = Sum([1, 0, 0, parity(1, 0, 0)]);
+        let log_end = WINDOW;
+        let sums = Sums::new(root.path());
+        sums.write(0, &[(0, sum), (log_end, sum)]).unwrap();
+        let damage = Damage::new(root.path(), Ranges::default());
+        let opened = Integrity::new(sums, damage, log_end);
+        let mut slots = Slots::new(&opened.sums);
+        assert_eq!(slots.compare(0, 0, sum), Verdict::Matches);
+        assert_eq!(slots.compare(0, log_end, sum), Verdict::Unknown);
+    }
 
     #[test]
     fn only_slots_up_to_the_newest_that_was_written_are_read() {

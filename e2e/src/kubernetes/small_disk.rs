@@ -98,8 +98,9 @@ spec:
             let bytes = free.checked_sub(LEFT).filter(|bytes| *bytes > 0);
             let bytes = bytes.context("it is full already")?.to_string();
             match docker(&["exec", &self.node, "fallocate", "-l", &bytes, &file]) {
-                // The broker allocates its files in the background, and was quicker.
-                Err(_) if self.free_bytes()? < free => Ok(false),
+                // The broker allocates its files in the background. If the two allocations overlap, both can fail and
+                // be undone, so the free space does not show that it has tried.
+                Err(error) if error.to_string().contains("No space left") => Ok(false),
                 result => result.map(|_| true),
             }
         })

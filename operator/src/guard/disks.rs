@@ -1,7 +1,7 @@
 //! What holds when a member gets an empty disk, or would lose the one it has.
 //!
 //! **Invariant:** no acknowledged message goes with a disk: enough other members have everything, or the disk
-//! is lost, or the user said of this very pod that it may have the only copy.
+//! is lost or empty, or the user said of this very pod that it may have the only copy.
 
 use super::{Case, Invariant, Refusal};
 use crate::model::{GroupSeen, GroupWanted, ObjectId, PodSeen, Step, VolumePhase};
@@ -18,7 +18,8 @@ impl Case<'_> {
         self.same_disk(group, ordinal, claim, pod)?;
         let member = self.desired.groups.get(&index).zip(group.pod(ordinal));
         let moving = member.filter(|(wanted, pod)| group.must_move(pod, wanted));
-        if moving.is_some_and(|(_, pod)| group.is_blank(pod)) {
+        let yields_node = member.is_some_and(|(_, pod)| group.must_yield_node(pod));
+        if yields_node || moving.is_some_and(|(_, pod)| group.is_blank(pod)) {
             return Ok(());
         }
         let volume = group.volumes.get(&ordinal);

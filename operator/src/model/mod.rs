@@ -11,6 +11,7 @@ mod claims;
 pub(crate) mod consent;
 mod cut_off;
 pub mod desired;
+mod displaced;
 mod health;
 mod hold;
 pub mod logs;

@@ -12,7 +12,7 @@ use rmq_operator_api::keys::{
     REPLACE_DISK, REPLACE_ONLY_COPY,
 };
 use rmq_types::Timestamp;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a state that every start goes through is not called stuck: so that, with the time until the
 /// next look, it is told within half a minute.
@@ -77,6 +77,8 @@ pub struct PodSeen {
     pub lost_node: Option<LostNode>,
     /// Whether the manifest places it where its volume cannot follow.
     pub stranded: bool,
+    /// The nodes on which its volume works. Read only while it has no node.
+    pub volume_nodes: BTreeSet<String>,
     /// Whether it can keep its volume only if a node is added in that volume's zone.
     pub awaits_node: bool,
     /// Whether the manifest's placement has changed since it was created.
@@ -285,6 +287,7 @@ impl PodSeen {
                     .is_some_and(|c| c.reason.as_deref() == Some("EvictionByEvictionAPI")),
             lost_node: None,
             stranded: false,
+            volume_nodes: BTreeSet::new(),
             awaits_node: false,
             has_old_placement: false,
             provision_error: None,

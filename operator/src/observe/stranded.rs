@@ -49,12 +49,14 @@ pub(super) async fn judge(
     let claim = sight.claims.iter().find(|it| it.name_any() == claim)?;
     let volume = VolumeSeen::of(claim);
     let is_running = seen.node.is_some();
-    let mut reach = match volume_terms(handle.context, volume.volume.as_ref()?).await {
-        Some(terms) => placement.reach(
-            &nodes.state(),
-            &terms,
-            only_node_of(&terms, claim).is_some(),
-        ),
+    let terms = volume_terms(handle.context, volume.volume.as_ref()?).await;
+    let nodes = nodes.state();
+    if !is_running && let Some(terms) = &terms {
+        let usable = nodes.iter().filter(|node| selects(terms, node, &|_| true));
+        seen.volume_nodes = usable.map(|node| node.name_any()).collect();
+    }
+    let mut reach = match terms {
+        Some(terms) => placement.reach(&nodes, &terms, only_node_of(&terms, claim).is_some()),
         // A needless copy does less harm than a restart after which the pod finds no node.
         None if is_running => Reach::Never,
         None => Reach::Fits,

@@ -20,6 +20,7 @@ pub(super) fn plan(
         settled &= grow(draft, index, (ordinal, volume), seen, wanted);
     }
     lost(draft, index, seen);
+    free_node(draft, index, seen);
     unused(draft, index, seen, wanted);
     let Some(set) = seen.set.as_ref().filter(|set| set.storage.bytes > 0) else {
         return false;
@@ -131,6 +132,16 @@ fn lost(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
         if !pod.deleting || seen.is_abandoned(pod.ordinal) {
             draft.step(replace(index, seen, pod));
         }
+    }
+}
+
+/// Takes an empty member off the node that another one needs. Its volume goes too, or it could run nowhere else.
+fn free_node(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
+    let mut pods = seen.pods.iter();
+    if let Some(pod) = pods.find(|pod| !pod.deleting && seen.must_yield_node(pod))
+        && !draft.disturbs(index)
+    {
+        draft.step(replace(index, seen, pod));
     }
 }
 

@@ -45,15 +45,30 @@ pub(super) fn applied_again(kube: &KubeCluster) -> Found {
         "the old claim is deleted",
         |claim| claim["metadata"]["deletionTimestamp"].is_string(),
     )?;
+    let temporary = kube.get(namespace, "pod", "again-broker-0-1")?;
+    let temporary = temporary.context("there is no temporary member")?;
     cluster.delete()?;
     set_finalizers(Value::Null)?;
-    cluster.apply(&after)?;
+    // The scheduler's worst choice for the empty member is the only node on which the log's volume works.
+    cluster.apply(&preferring(&after, &temporary["spec"]["nodeName"]))?;
     until_complete(cluster)?;
     cluster.send_and_count(&topic, 5, 10)?;
     until(CHANGE, "the temporary member's claim is gone", || {
         Ok(uids(cluster)?.len() == 1)
     })?;
     Ok(String::new())
+}
+
+/// The same manifest, with brokers that run on `node` if they can.
+fn preferring(spec: &str, node: &Value) -> String {
+    let rule = json!({"key": "metadata.name", "operator": "In", "values": [node]});
+    let term = json!({"weight": 100, "preference": {"matchFields": [rule]}});
+    let affinity = json!({"preferredDuringSchedulingIgnoredDuringExecution": [term]});
+    let template = json!({"affinity": {"nodeAffinity": affinity}});
+    spec.replace(
+        "brokers: {",
+        &format!("brokers: {{podTemplate: {template}, "),
+    )
 }
 
 /// As after a restore by Velero: the Services have new addresses, and the pods start with the old ones.

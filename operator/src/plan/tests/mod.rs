@@ -2,6 +2,7 @@
 
 mod confirmations;
 mod day2;
+mod displaced;
 mod drivers;
 pub(crate) mod durability;
 mod ends;

@@ -134,3 +134,12 @@ async fn a_missing_claim_is_noticed_whatever_the_scheduler_says() {
     let pod = observe(&mut world, pending_since(LATER)).await;
     assert_eq!(pod.stuck.unwrap().reason, StuckReason::VolumeLost);
 }
+
+#[tokio::test]
+async fn a_pending_pod_has_the_nodes_on_which_its_volume_works() {
+    for (key, value, node) in [(HOST, "n1", "n1"), (ZONE, "b", "n2")] {
+        let mut world = with_volume_at(key, value).await;
+        let pod = observe(&mut world, pending_since(LATER)).await;
+        assert_eq!(Vec::from_iter(pod.volume_nodes), [node]);
+    }
+}

@@ -209,6 +209,12 @@ impl Model {
             .filter(|it| it.is_promised(&self.shape))
     }
 
+    pub(super) fn has_open_transactions(&self, topic: Topic) -> bool {
+        self.messages.iter().any(|message| {
+            message.queue.source.topic() == Some(topic) && matches!(message.stage, Stage::Open(_))
+        })
+    }
+
     /// Whether a topic's fixed list may wait for consumers: of its lite topics, or of what precedes its last change.
     pub(super) fn holds_list(&self, topic: Topic) -> bool {
         let last_barrier = self.barriers.iter().rfind(|it| it.0 == topic);

@@ -206,6 +206,10 @@ impl<D: Driver> Player<'_, D> {
             if !removes_group && !from.changes_list(to, topic) {
                 continue;
             }
+            // A list does not change while its topic has open transactions.
+            if from.changes_list(to, topic) && self.model.has_open_transactions(topic) {
+                self.commit_transactions()?;
+            }
             if self.model.holds_list(topic) {
                 self.catch_up()?;
             }
@@ -269,12 +273,16 @@ impl<D: Driver> Player<'_, D> {
         })
     }
 
-    fn catch_up(&mut self) -> anyhow::Result<()> {
+    fn commit_transactions(&mut self) -> anyhow::Result<()> {
         until_done(LIMIT, "the commit of open transactions", || {
             let clients = self.driver.clients();
             clients.commit_transactions(&clients.routes(&self.model.shape)?, &mut self.model)
         })?;
-        self.await_due()?;
+        self.await_due()
+    }
+
+    fn catch_up(&mut self) -> anyhow::Result<()> {
+        self.commit_transactions()?;
         let (clients, model) = (self.driver.clients(), &mut self.model);
         eventually(|| {
             clients.consume(&clients.routes(&model.shape)?, model)?;

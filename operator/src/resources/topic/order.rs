@@ -45,6 +45,8 @@ pub struct Order {
     pub status: Option<OrderStatus>,
     /// Why the list is not yet as the spec says. No queue is taken away meanwhile.
     pub wait: Option<String>,
+    /// Whether a failed request is the cause of that wait.
+    pub has_failed: bool,
     /// The confirmation that would end that wait.
     pub(crate) request: Option<PendingConfirmation>,
 }
@@ -58,6 +60,7 @@ impl Order {
             Ok(true) => order.ask(subject).await,
             Err(error) => Err(error),
         };
+        order.has_failed = matches!(wait, Err(OrderError::Ask(_) | OrderError::NameServer(_)));
         order.wait = wait.unwrap_or_else(|error| Some(format!("keepOrder: {error}")));
         Some(order)
     }

@@ -14,10 +14,13 @@ use rmq_operator::resources::topic::{self, Placed};
 use rmq_operator::resources::{consumer_group, copied};
 use rmq_operator_api::{ConsumerGroup, ManagedMode, Topic, User, UserQuota};
 use rmq_types::TopicName;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How many seconds the brokers get to fix the first list of queues of a topic with `keepOrder`.
 const FIXING_SECONDS_MAX: usize = 10;
+/// How long failed requests about such lists are repeated, for all topics together. A master that has just started
+/// refuses them until it knows whether another member has older log files.
+const RETRY_FOR: Duration = Duration::from_secs(10);
 
 impl LocalCluster {
     /// Applies the objects to every group that they are meant for. Returns one line for each that a group
@@ -87,6 +90,7 @@ impl LocalCluster {
             hosts: (0..).zip(self.plan.groups()).map(host).collect(),
             group_tables: GroupTables::default(),
             quota_tables: QuotaTables::default(),
+            retry_until: Instant::now() + RETRY_FOR,
         })
     }
 }
@@ -97,6 +101,7 @@ struct LocalBrokers {
     hosts: Vec<Host>,
     group_tables: GroupTables,
     quota_tables: QuotaTables,
+    retry_until: Instant,
 }
 
 impl Brokers for LocalBrokers {
@@ -153,6 +158,7 @@ impl LocalBrokers {
             Err(why) => return vec![format!("cannot apply {title}: {why}")],
         };
         let mut failures = Vec::new();
+        let waits_for_order = placed.order.as_ref().is_some_and(|it| it.wait.is_some());
         if let Some(order) = placed.order {
             let is_new = order.status.is_none() && !order.homes.is_empty();
             let wait = order.wait.filter(|_| !is_new);
@@ -164,6 +170,10 @@ impl LocalBrokers {
             topic.spec.managed,
             placed.outcome,
         ));
+        if waits_for_order {
+            // The old list may still need the queues that the spec removes.
+            return failures;
+        }
         for home in placed.homes {
             if let Ok(found) = home.found
                 && topic::shrinks(topic, found.config.as_ref())
@@ -175,15 +185,16 @@ impl LocalBrokers {
         failures
     }
 
-    /// Repeats while the brokers fix the topic's first list, as the operator's next reconciles would.
+    /// Repeats while the brokers fix the topic's first list or cannot report it, as the operator's next reconciles would.
     async fn place_topic(&self, name: &TopicName, topic: &Topic) -> Result<Placed, String> {
         for _ in 0..FIXING_SECONDS_MAX {
             let placed = topic::apply(topic, name, self).await?;
-            let list = placed
-                .order
-                .as_ref()
-                .and_then(|order| order.status.as_ref());
-            if list.is_none_or(|list| list.phase != OrderPhase::Fixing) {
+            let Some(order) = &placed.order else {
+                return Ok(placed);
+            };
+            let phase = order.status.as_ref().map(|list| list.phase);
+            let retries = order.has_failed && Instant::now() < self.retry_until;
+            if phase != Some(OrderPhase::Fixing) && !retries {
                 return Ok(placed);
             }
             tokio::time::sleep(Duration::from_secs(1)).await;

@@ -7,6 +7,7 @@
 
 use crate::backoff::Backoff;
 use crate::child::{Addresses, Child, KILLED};
+use crate::folder;
 use crate::plan::{Others, ProcessPlan};
 use crate::probe;
 use crate::ready_line::ReadyLine;
@@ -91,6 +92,7 @@ impl Supervisor {
         let mut backoff = Backoff::new(self.restart_wait_max);
         let mut orders = self.orders.clone();
         let mut tries = 0;
+        let had_left = folder::has_left(&self.plan);
         let restores = !self.plan.restore.is_empty();
         if restores {
             let health = Some(self.addresses().health);
@@ -98,7 +100,11 @@ impl Supervisor {
         }
         loop {
             let started = Instant::now();
-            let reason = match self.run_once().await {
+            let end = self.run_once().await;
+            if had_left && (tries > 0 || matches!(end, End::Crashed(_))) {
+                self.undo_return();
+            }
+            let reason = match end {
                 End::Stopped => return self.stopped(None),
                 End::Crashed(reason) => reason,
             };
@@ -123,6 +129,14 @@ impl Supervisor {
             }
             self.cell
                 .update(|state| state.restarts = state.restarts.saturating_add(1));
+        }
+    }
+
+    /// A former member that cannot start has not rejoined its group, so a manifest without it must not wait for it.
+    fn undo_return(&self) {
+        let has_listened = self.cell.state.borrow().address.is_some();
+        if !has_listened && let Err(error) = folder::mark_left(&self.plan) {
+            tracing::warn!(%error, "cannot note that a broker has not rejoined its group");
         }
     }
 

@@ -43,6 +43,7 @@ const USUAL: ([u64; 4], usize) = ([1, 2, 3, 4], 6);
 /// Lives that join those seeds, for faults that few lives meet.
 const CHOSEN: &[&str] = &[
     "ArchiveOn ShortenRetention(Orders) Start ArchiveOff LengthenRetention(Orders) Send(Plain,Orders) Expire Restart",
+    "ArchiveOn RetainByDefault AddReplica Start Send(Batch,Orders) Expire RemoveReplica ArchiveOff AddReplica",
 ];
 /// Lives that join the long run, in which a barrier meets other changes while messages wait on both of its sides.
 const IN_ORDER: &[&str] = &[

@@ -48,7 +48,7 @@ pub(crate) fn warm_up(
     }
     let seconds = begun.elapsed().as_secs();
     Ok(Some(format!(
-        "{name}: the JIT compiler had not settled after {seconds} s, the limit of `--jvm-warmup`"
+        "{name}: the JIT compiler does not settle within {seconds} s, the limit of `--jvm-warmup`"
     )))
 }
 

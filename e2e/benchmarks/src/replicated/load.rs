@@ -98,7 +98,7 @@ impl<'a> Load<'a> {
         }
         let seconds = begun.elapsed().as_secs();
         Ok(Some(format!(
-            "its cost had not settled after {seconds} s, the limit of `--jvm-warmup`"
+            "its cost does not settle within {seconds} s, the limit of `--jvm-warmup`"
         )))
     }
 

@@ -52,8 +52,10 @@ const NOTICED: &[(&str, &str)] = &[
 const JAVA_DEFAULTS: &[(&str, &str)] = &[
     ("brokerHeartbeatInterval", "1000"), ("controllerHeartBeatTimeoutMills", "10000"),
     ("enableMultiDispatch", "false"), ("enablePropertyFilter", "false"), ("haMaxTimeSlaveNotCatchup", "15000"),
-    ("haSendHeartbeatInterval", "5000"), ("haTransferBatchSize", "32768"), ("popCkMaxBufferSize", "200000"),
-    ("recallMessageEnable", "false"), ("registerBrokerTimeoutMills", "6000"), ("useServerSideResetOffset", "false"),
+    ("haSendHeartbeatInterval", "5000"), ("haTransferBatchSize", "32768"), ("maxPopPollingSize", "100000"),
+    ("metricsOtelCardinalityLimit", "50000"), ("popCkMaxBufferSize", "200000"),
+    ("pullThreadPoolQueueCapacity", "100000"), ("recallMessageEnable", "false"),
+    ("registerBrokerTimeoutMills", "6000"), ("useServerSideResetOffset", "false"),
 ];
 
 #[rustfmt::skip]

@@ -34,6 +34,8 @@ const INTERVENTIONS_MAX: usize = 5;
 pub(crate) struct Host {
     pub(crate) powered: bool,
     pub(crate) paused_until: u64,
+    /// Outlasts the mending of a starved host, or new frames of a link would overtake the postponed ones.
+    starved_until: u64,
 }
 
 pub(crate) struct World {
@@ -241,17 +243,18 @@ impl World {
 
     fn deliver(&mut self, delivery: Delivery) {
         let env = &mut self.env;
-        let mut host = self.hosts[delivery.to];
+        let host = &mut self.hosts[delivery.to];
         let runs_at = env.conditions[delivery.to].runs_at(env.now);
-        host.paused_until = host.paused_until.max(runs_at);
+        host.starved_until = host.starved_until.max(runs_at);
+        let resumes_at = host.paused_until.max(host.starved_until);
         let is_tick = matches!(delivery.event, Event::Tick);
         if is_tick {
             let millis = env.rng.between(50, 150);
             env.after(millis, delivery.to, Event::Tick);
         }
-        if host.paused_until > env.now {
+        if resumes_at > env.now {
             if !is_tick {
-                env.deliver_at(host.paused_until, delivery);
+                env.deliver_at(resumes_at, delivery);
             }
             return;
         }

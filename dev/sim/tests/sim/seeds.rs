@@ -102,6 +102,12 @@ fn holds_over_all_seeds(draw: Draw) {
 }
 
 #[test]
+fn a_link_keeps_its_order_when_an_empty_replica_stops_starving() {
+    let plan = plan_of(Plan::with_partial_faults, 716, AckPolicy::Async);
+    assert_eq!(run(&plan).violation, None);
+}
+
+#[test]
 fn a_group_whose_last_member_in_sync_is_wiped_recovers_once_a_foreign_id_is_forgotten() {
     assert!(outcome(5825, AckPolicy::Quorum(2)).interventions > 0);
 }

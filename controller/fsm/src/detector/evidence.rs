@@ -48,6 +48,40 @@ pub(super) fn weigh(group: &BrokerGroup, members: &mut Members) {
     rank_by_start(group, members);
     name_unrelated_logs(group, members);
     doubt_twin_of_master(group, members);
+    discount_newcomers(group, members);
+}
+
+/// A volume that has taken over another member's address may be a copy. Its original then shares its id, so no id
+/// is absent, and only the number of members shows that a log is out of sight. An empty member at a new address
+/// must not make up that number, so the election expects one more member for each.
+fn discount_newcomers(group: &BrokerGroup, members: &mut Members) {
+    let related = || members.iter().filter(|(_, one)| !one.is_foreign(group));
+    let may_be_copy = |(id, facts): (&BrokerId, &ReplicaFacts)| {
+        let continuity = facts.member.map(|report| report.continuity);
+        // An emptied volume is no copy. It has not moved, and its id is higher than the one that it replaces.
+        let displaced = |former| continuity == Some(Continuity::Moved) || former > *id;
+        facts.max_offset > 0 && replaced_by(group, *id).any(displaced)
+    };
+    if group.epoch() == MasterEpoch::default() || !related().any(may_be_copy) {
+        return;
+    }
+    let newcomers = related()
+        .filter(|(id, facts)| facts.max_offset <= 0 && replaced_by(group, **id).next().is_none())
+        .count();
+    let newcomers = u32::try_from(newcomers).unwrap_or(u32::MAX);
+    let reports = members.values_mut().filter_map(|one| one.member.as_mut());
+    for report in reports.filter(|report| report.expected > 0) {
+        report.expected = report.expected.saturating_add(newcomers);
+    }
+}
+
+/// The former ids at the address of member `id`.
+fn replaced_by(group: &BrokerGroup, id: BrokerId) -> impl Iterator<Item = BrokerId> {
+    let address = group.replicas().get(&id).map(|replica| &replica.address);
+    let replicas = group.replicas().iter();
+    replicas
+        .filter(move |(_, replica)| replica.replaced && Some(&replica.address) == address)
+        .map(|(former, _)| *former)
 }
 
 /// A process on a twin of the master's volume can take the master's id at the address that its volume remembers,

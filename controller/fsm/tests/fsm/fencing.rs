@@ -1,5 +1,6 @@
 //! Format 2: who is asked to fence, whose log an election relies on, and what a group waits for.
 
+mod copies;
 mod health;
 
 use std::collections::BTreeMap;
@@ -45,12 +46,16 @@ struct World {
 }
 
 fn enroll(broker: u64, claim: Claim) -> Command {
+    enroll_at(broker, broker, claim)
+}
+
+fn enroll_at(host: u64, broker: u64, claim: Claim) -> Command {
     Command::Enroll(Enroll {
         registration: RegisterBroker {
             cluster: cluster(),
             group: group(),
             broker: id(broker),
-            address: format!("10.0.0.{broker}:10911"),
+            address: format!("10.0.0.{host}:10911"),
             master_alive: true,
         },
         claim,

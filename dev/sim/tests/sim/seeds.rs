@@ -131,6 +131,14 @@ fn a_volume_that_takes_its_id_back_waits_for_the_copy_that_led_alone() {
 }
 
 #[test]
+fn an_old_copy_of_the_master_and_an_empty_newcomer_wait_for_the_original() {
+    for ack in [AckPolicy::Quorum(2), AckPolicy::AllInSync] {
+        let plan = plan_of(Plan::with_partial_faults, 1813, ack);
+        assert_eq!(run(&plan).violation, None, "{ack:?}");
+    }
+}
+
+#[test]
 fn a_record_is_not_repaired_from_a_forced_master_of_another_history() {
     for ack in ACKS {
         outcome(9806, ack);

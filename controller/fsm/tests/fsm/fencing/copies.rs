@@ -1,0 +1,61 @@
+//! A copy of a volume that takes over another member's address hides the original, which shares its id.
+
+use super::*;
+
+impl World {
+    /// Enrolls a running member again, at the address of member `host`.
+    fn move_to(&mut self, broker: u64, host: u64) {
+        let claim = Claim {
+            volume: VolumeId(broker),
+            incarnation: self.incarnations[&broker],
+            epoch: MasterEpoch::new(1),
+            ..Claim::default()
+        };
+        assert_eq!(
+            apply(&mut self.state, &enroll_at(host, broker, claim)).code(),
+            0
+        );
+    }
+}
+
+/// An old copy of volume `copied` runs in place of volume `host`, and member 3 has lost bytes.
+fn with_old_copy(copied: u64, host: u64, continuity: Continuity) -> World {
+    let mut world = World::new(QUORUM);
+    world.kill_all();
+    world.start(copied, 600).report.continuity = continuity;
+    world.move_to(copied, host);
+    world.start(3, 500).may_lack = true;
+    world
+}
+
+#[test]
+fn an_empty_newcomer_does_not_stand_in_for_a_volume_whose_id_a_copy_has_taken() {
+    // A copy that remembers its address does not know that it is one.
+    for (copied, host, continuity) in [(1, 2, Continuity::Restarted), (2, 1, Continuity::Moved)] {
+        let mut world = with_old_copy(copied, host, continuity);
+        world.add_newcomer();
+        world.expect_members(3);
+        world.run(120_000);
+        assert_eq!(world.master(), None, "{continuity:?}");
+        assert_eq!(world.cause(), Some(WaitCause::UntrustedMembers));
+
+        // The original finds its id taken, and gets a new one.
+        apply(&mut world.state, &apply_id(5, "10.0.0.5:10911;1"));
+        world.start(5, 1000);
+        world.run(200);
+        assert_eq!(world.master(), Some(5), "{continuity:?}");
+    }
+}
+
+#[test]
+fn an_emptied_volume_at_its_former_address_counts_although_a_copy_runs() {
+    let mut world = with_old_copy(1, 2, Continuity::Moved);
+    world.kill(3);
+    world.add_newcomer();
+    world.move_to(4, 3);
+    apply(&mut world.state, &apply_id(5, "10.0.0.5:10911;1"));
+    world.start(5, 900).may_lack = true;
+    world.expect_members(3);
+    world.run(5000);
+    assert_eq!(world.master(), Some(5));
+}

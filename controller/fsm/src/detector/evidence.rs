@@ -49,6 +49,34 @@ pub(super) fn weigh(group: &BrokerGroup, members: &mut Members) {
     name_unrelated_logs(group, members);
     doubt_twin_of_master(group, members);
     discount_newcomers(group, members);
+    keep_quorum_after_forgetting(group, members);
+}
+
+/// A member that is forgotten while there is no master leaves a smaller set, but has acknowledged as a part of the
+/// larger one. The ballot takes the larger quorum for an earlier epoch's, and waives it. So until that many members
+/// are trusted, each counts as one that may lack bytes, and the election waits for all of them.
+fn keep_quorum_after_forgetting(group: &BrokerGroup, members: &mut Members) {
+    let Some(electorate) = group.unsettled().filter(|_| group.master().is_none()) else {
+        return;
+    };
+    let set = group.set();
+    let has_shrunk =
+        electorate.members == *set && electorate.needed > group.ack().electors_needed(set.len());
+    let electors = set.iter().filter_map(|id| members.get(id));
+    let trusted = electors.filter(|facts| facts.fresh && is_believed(group, facts));
+    if has_shrunk && trusted.count() < electorate.needed {
+        for facts in members.values_mut() {
+            facts.may_lack = true;
+        }
+    }
+}
+
+/// Whether an election may rely on this log without hearing every member.
+fn is_believed(group: &BrokerGroup, facts: &ReplicaFacts) -> bool {
+    matches!(
+        facts.trust(group, group.log().confirmed),
+        LogTrust::Trusted | LogTrust::Restarted
+    )
 }
 
 /// A volume that has taken over another member's address may be a copy. Its original then shares its id, so no id
@@ -58,7 +86,7 @@ fn discount_newcomers(group: &BrokerGroup, members: &mut Members) {
     let related = || members.iter().filter(|(_, one)| !one.is_foreign(group));
     let may_be_copy = |(id, facts): (&BrokerId, &ReplicaFacts)| {
         let continuity = facts.member.map(|report| report.continuity);
-        // An emptied volume is no copy. It has not moved, and its id is higher than the one that it replaces.
+        // Ids rise, so a volume that was only emptied in place has a higher id than the one that it replaces.
         let displaced = |former| continuity == Some(Continuity::Moved) || former > *id;
         facts.max_offset > 0 && replaced_by(group, *id).any(displaced)
     };
@@ -95,13 +123,8 @@ fn doubt_twin_of_master(group: &BrokerGroup, members: &mut Members) {
     let Some(facts) = master.and_then(|id| members.get_mut(&id)) else {
         return;
     };
-    let log = group.log();
-    // No election relies on a log with any other trust.
-    let believed = matches!(
-        facts.trust(group, log.confirmed),
-        LogTrust::Trusted | LogTrust::Restarted
-    );
-    let twin = believed && facts.epoch < epoch && facts.incarnation != log.elected;
+    let believed = is_believed(group, facts);
+    let twin = believed && facts.epoch < epoch && facts.incarnation != group.log().elected;
     if let Some(report) = facts.member.as_mut().filter(|_| twin) {
         report.continuity = Continuity::Moved;
     }

@@ -1,6 +1,7 @@
 //! Format 2: who is asked to fence, whose log an election relies on, and what a group waits for.
 
 mod copies;
+mod forget;
 mod health;
 
 use std::collections::BTreeMap;

@@ -1,6 +1,13 @@
 //! A copy of a volume that takes over another member's address hides the original, which shares its id.
 
-use super::*;
+use rmq_controller_fsm::apply;
+use rmq_types::{
+    MasterEpoch,
+    member::{Claim, Continuity, VolumeId, WaitCause},
+};
+
+use super::{QUORUM, World, enroll_at};
+use crate::rig::apply_id;
 
 impl World {
     /// Enrolls a running member again, at the address of member `host`.

@@ -79,22 +79,24 @@ fn is_believed(group: &BrokerGroup, facts: &ReplicaFacts) -> bool {
     )
 }
 
-/// A volume that has taken over another member's address may be a copy. Its original then shares its id, so no id
-/// is absent, and only the number of members shows that a log is out of sight. An empty member at a new address
-/// must not make up that number, so the election expects one more member for each.
+/// A volume that has taken over another member's address and lacks confirmed messages may be an old copy. Its
+/// original then shares its id, so no id is absent, and only the number of members shows that a log is out of sight.
+/// A new, empty member at a new address must not make up that number, so the election expects one more for each.
 fn discount_newcomers(group: &BrokerGroup, members: &mut Members) {
     let related = || members.iter().filter(|(_, one)| !one.is_foreign(group));
     let may_be_copy = |(id, facts): (&BrokerId, &ReplicaFacts)| {
         let continuity = facts.member.map(|report| report.continuity);
         // Ids rise, so a volume that was only emptied in place has a higher id than the one that it replaces.
         let displaced = |former| continuity == Some(Continuity::Moved) || former > *id;
-        facts.max_offset > 0 && replaced_by(group, *id).any(displaced)
+        let is_old = facts.max_offset > 0 && !facts.holds(group.log().confirmed);
+        is_old && replaced_by(group, *id).any(displaced)
     };
-    if group.epoch() == MasterEpoch::default() || !related().any(may_be_copy) {
+    if !related().any(may_be_copy) {
         return;
     }
     let newcomers = related()
-        .filter(|(id, facts)| facts.max_offset <= 0 && replaced_by(group, **id).next().is_none())
+        .filter(|(_, facts)| facts.epoch <= 0 && facts.max_offset <= 0)
+        .filter(|(id, _)| replaced_by(group, **id).next().is_none())
         .count();
     let newcomers = u32::try_from(newcomers).unwrap_or(u32::MAX);
     let reports = members.values_mut().filter_map(|one| one.member.as_mut());

@@ -66,3 +66,14 @@ fn an_emptied_volume_at_its_former_address_counts_although_a_copy_runs() {
     world.run(5000);
     assert_eq!(world.master(), Some(5));
 }
+
+#[test]
+fn a_group_whose_addresses_change_in_a_power_cut_elects_a_log_with_every_confirmed_message() {
+    let mut world = with_old_copy(1, 2, Continuity::Moved);
+    world.member(1).end = 1000;
+    world.member(1).may_lack = true;
+    world.add_newcomer();
+    world.expect_members(3);
+    world.run(200);
+    assert_eq!(world.master(), Some(1));
+}

@@ -27,7 +27,7 @@
 //! replicas (`replication/vouch.rs`). A send on a master looks at one atomic time, is appended, and its answer waits
 //! (`shared/commit.rs`) until the machine in `broker/replica` has heard from enough replicas; readers see nothing above
 //! that place. The answer to a longer invisible time waits likewise. One thread (`replication/run.rs`) makes every
-//! change of role and owns the links, except that a master's only I/O thread owns those to its replicas. The I/O thread that
+//! change of role and owns the link to the master. One I/O thread owns the links to replicas. The I/O thread that
 //! appends also writes to them, and a replica's flushing thread acknowledges (`replication/uplink.rs`). Bytes go from
 //! the log's mapping to the socket and from the socket into the replica's log. With mutual TLS, a connection becomes a link only
 //! after its handshake (`replication/port`).

@@ -1,8 +1,8 @@
 //! The replication thread: roles, the link to the master, and what is due.
 //!
 //! **Invariant:** a replica's link and the changes of role run on this one thread, so that an action of a replica
-//! and its report cannot be parted. What waits for a disk may therefore be called directly; heartbeats leave from
-//! elsewhere.
+//! and its report cannot be parted. What waits for a disk may therefore be called directly; heartbeats and a
+//! master's links run elsewhere.
 
 use std::{io, sync::Arc, thread::JoinHandle, time::Duration};
 
@@ -31,22 +31,16 @@ const REDIAL_SHARE: u32 = 8;
 const REDIAL_MIN: Duration = Duration::from_millis(4);
 const REDIAL_MAX: Duration = Duration::from_millis(100);
 
-/// Starts the thread; [`Replication::stop`] ends it.
+/// Starts the thread, and serves replicas on `home`; [`Replication::stop`] ends both.
 pub(crate) fn start(
     shared: &Arc<Shared>,
     replication: &Arc<Replication>,
     listener: std::net::TcpListener,
-    io_threads: &[Handle],
+    home: &Handle,
 ) -> io::Result<JoinHandle<()>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    // A single I/O thread reads the replicas' acknowledgements too, in the same turn as requests. One of several
-    // would be saturated long before the others.
-    let home = match io_threads {
-        [only] => only,
-        _ => runtime.handle(),
-    };
     let port = {
         let _entered = home.enter();
         Port::new(TcpListener::from_std(listener)?, shared.peers.tls.clone())

@@ -29,6 +29,7 @@ pub(crate) struct Running {
     thread: Option<JoinHandle<()>>,
     /// What talks to the controllers: its connections end with it.
     tasks: JoinSet<()>,
+    ack_thread: Option<IoThreads>,
 }
 
 /// Opens the port for replicas of a broker with controllers: before the identity, which names it.
@@ -102,17 +103,20 @@ pub(crate) fn start(
         }
         return Ok(running);
     };
-    let thread = run::start(shared, replication, listener, &io.handles());
+    let ack_thread = start_ack_thread(io)?;
+    let home = &ack_thread.as_ref().unwrap_or(io).handles()[0];
+    let thread = run::start(shared, replication, listener, home);
     let thread = thread.map_err(|source| StartError::Io {
         action: "start the replication thread".into(),
         source,
     })?;
+    let on_send_path = ack_thread.iter().chain([io]).flat_map(IoThreads::handles);
     let mut tasks = JoinSet::new();
     tasks.spawn(controllers::run(Arc::clone(shared)));
     tasks.spawn(health::run(
         Arc::clone(shared),
         Arc::clone(replication),
-        io.handles(),
+        on_send_path.collect(),
     ));
     tasks.spawn(vouch::run(Arc::clone(shared), Arc::clone(replication)));
     tasks.spawn(super::capabilities::run(
@@ -123,7 +127,22 @@ pub(crate) fn start(
     Ok(Running {
         thread: Some(thread),
         tasks,
+        ack_thread,
     })
+}
+
+/// A single I/O thread reads the replicas' acknowledgements too, in the same turn as requests. One of several would be
+/// saturated long before the others, so a further thread reads them. The replication thread must not: while it waits
+/// for the volume, healthy replicas would seem to lag.
+fn start_ack_thread(io: &IoThreads) -> Result<Option<IoThreads>, StartError> {
+    if io.handles().len() == 1 {
+        return Ok(None);
+    }
+    let thread = IoThreads::start(1, "broker-acks").map_err(|source| StartError::Io {
+        action: "start the thread for the replicas' acknowledgements".into(),
+        source,
+    })?;
+    Ok(Some(thread))
 }
 
 impl Running {
@@ -146,6 +165,10 @@ impl Running {
         self.tasks.shutdown().await;
         if let Some(thread) = self.thread.take() {
             let _ = tokio::task::spawn_blocking(move || thread.join()).await;
+        }
+        if let Some(thread) = self.ack_thread.take() {
+            // This waits for the links' reads of the log.
+            let _ = tokio::task::spawn_blocking(move || drop(thread)).await;
         }
         shared.store.take_appends(false);
         shared.each_subsystem(|it| it.demote());

@@ -18,7 +18,7 @@ pub enum Flush {
 /// How the brokers of a test run. It is displayed as the assignment that forces it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Variant {
-    /// One thread also serves the replicas; with four, the replication thread does.
+    /// One thread also serves the replicas; with four, a further thread does.
     pub io_threads: usize,
     /// When messages are flushed.
     pub flush: Flush,

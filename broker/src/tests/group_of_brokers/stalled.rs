@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    sync::{Arc, Condvar, Mutex},
+    sync::{Arc, Condvar, Mutex, mpsc},
 };
 
 use rmq_protocol::{
@@ -53,6 +53,20 @@ impl FaultHook for Volume {
     }
 }
 
+/// Blocks the replication thread of broker 0 as a hung write of its membership file does, until the result is dropped.
+fn hang_membership_file(group: &Group) -> mpsc::SyncSender<()> {
+    let replication = Arc::clone(group.brokers[0].shared().role.member().unwrap());
+    let (hang, signals) = mpsc::sync_channel(0);
+    std::thread::spawn(move || {
+        let _writing = replication.membership_file.lock();
+        replication.wake.notify_one();
+        signals.iter().for_each(drop);
+    });
+    // The channel has no buffer, so this returns once the lock is held.
+    hang.send(()).unwrap();
+    hang
+}
+
 /// Broker 0 is master on the returned volume, has the default limit for a stall, and holds messages 0 to 4.
 async fn led_on_own_volume(replicas: i32, lines: &str) -> (Group, Arc<Volume>) {
     let volume = Arc::<Volume>::default();
@@ -99,6 +113,35 @@ async fn a_production_master_whose_flushes_hang_is_replaced_and_forwards_its_cli
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_master_with_asynchronous_flush_is_replaced_before_its_appends_hang() {
     is_replaced_when_its_flushes_hang(1, "flushDiskType=ASYNC_FLUSH\n").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_master_acknowledges_sends_while_it_waits_for_its_membership_file() {
+    for threads in [1, 4] {
+        let lines = format!("serverSelectorThreads={threads}\n");
+        let (group, _volume) = led_on_own_volume(1, &lines).await;
+        let hang = hang_membership_file(&group);
+        group.send_all("T", 5..10).await;
+        assert_eq!(group.in_sync(1).await, 0);
+        drop(hang);
+        group.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_master_whose_volume_hangs_while_it_saves_its_membership_is_replaced_by_its_only_replica()
+{
+    let lines =
+        "flushDiskType=ASYNC_FLUSH\nserverSelectorThreads=4\nhaMaxTimeSlaveNotCatchup=2500\n";
+    let (group, volume) = led_on_own_volume(1, lines).await;
+    let hangs = (hang_membership_file(&group), volume.hang());
+    group.send("T", "5").await;
+    told(&group, |info| info.master_broker_id > Some(1)).await;
+    group.has_all(1, "T", 0..6).await;
+
+    drop(hangs);
+    assert_eq!(group.in_sync(1).await, 1);
+    group.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -138,6 +138,18 @@ macro_rules! lookups {
 }
 read_rows!(lookups);
 
+/// Whether a request must be executed although its connection has closed, because its client never meant to wait for
+/// a response. The client has given up any other request, which would land behind its later ones.
+pub const fn outlives_connection(request: i32, is_oneway: bool) -> bool {
+    match request {
+        // Go's client sends these one way without setting the flag.
+        code::UPDATE_CONSUMER_OFFSET | code::END_TRANSACTION => true,
+        // A late unlock would release a lock that was taken again, while a lost one only lets the lock expire.
+        code::UNLOCK_BATCH_MQ => false,
+        _ => is_oneway && matches!(class(request), Class::Message | Class::Progress),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

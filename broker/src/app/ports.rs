@@ -13,6 +13,7 @@ use std::{
 use rmq_net::{
     BindError, Connection, Gathered, IoThreads, ListenOptions, Listener, Outbox, Request, Service,
 };
+use rmq_protocol::remoting::Header;
 
 use super::reservation::fast_port;
 use crate::{
@@ -104,6 +105,10 @@ impl Service for Port {
 
     fn is_blocked(&self) -> bool {
         self.server.get().is_some_and(Server::is_blocked)
+    }
+
+    fn outlives_connection(&self, header: &Header<'_>) -> bool {
+        rmq_requests::outlives_connection(header.code, header.is_oneway())
     }
 
     fn gathers(&self, code: i32) -> bool {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use rmq_net::CLIENT_TIMEOUT;
 use rmq_protocol::remoting::request_code as code;
-use rmq_requests::{Class, class};
+use rmq_requests::{Class, class, outlives_connection};
 
 /// Failures this far apart belong to different outages. Without traffic nobody sees an outage end.
 const APART: Duration = Duration::from_secs(1);
@@ -39,15 +39,14 @@ pub(super) fn is_abandoned(
     age: Duration,
     hold: Duration,
 ) -> bool {
-    let limit = hold.max(CLIENT_TIMEOUT);
-    // Clients give an unlock a third of the time of a send. A late one would release a lock that was taken again,
-    // while a lost one only lets the lock expire.
-    if request == code::UNLOCK_BATCH_MQ {
-        return !is_connected || age >= limit / 3;
-    }
+    let send_limit = hold.max(CLIENT_TIMEOUT);
+    // Clients give an unlock a third of the time of a send.
+    let limit = match request {
+        code::UNLOCK_BATCH_MQ => send_limit / 3,
+        _ => send_limit,
+    };
     let is_write = matches!(class(request), Class::Message | Class::Progress);
-    // A client may close its connection right after a one-way write, which must still arrive.
-    let is_awaited = is_connected || (is_write && is_oneway);
+    let is_awaited = is_connected || outlives_connection(request, is_oneway);
     !is_awaited || (is_write && age >= limit)
 }
 
@@ -92,9 +91,19 @@ mod tests {
             assert!(!abandoned(request, true, limit - 1, 50), "{request}");
             assert!(abandoned(request, true, limit, 2000), "{request}");
             assert!(!abandoned(request, true, limit, 9000), "{request}");
-            assert!(abandoned(request, false, 0, 9000), "{request}");
         }
+        assert!(abandoned(code::SEND_MESSAGE_V2, false, 0, 9000));
+        assert!(abandoned(code::UNLOCK_BATCH_MQ, false, 0, 9000));
         assert!(!abandoned(code::POP_MESSAGE, true, 60_000, 2000));
         assert!(abandoned(code::POP_MESSAGE, false, 0, 2000));
+    }
+
+    #[test]
+    fn a_commit_outlives_its_connection_without_the_one_way_flag_but_not_its_timeout() {
+        for request in [code::UPDATE_CONSUMER_OFFSET, code::END_TRANSACTION] {
+            let abandoned = |age| is_abandoned((request, false), false, age, Duration::ZERO);
+            assert!(!abandoned(Duration::ZERO), "{request}");
+            assert!(abandoned(CLIENT_TIMEOUT), "{request}");
+        }
     }
 }

@@ -33,6 +33,7 @@ mod holdings;
 mod host;
 mod json;
 mod keep_order;
+mod last_requests;
 mod light;
 mod limits;
 mod lite;

@@ -8,6 +8,10 @@
 //! If both ends kept that rule, each could wait for the other to read. So a client reads on while its
 //! requests are unsent: answers cost it no output. It stops only when a group's worth of its own replies
 //! waits.
+//!
+//! A client may send its last requests, such as its offsets, and close without reading. So a listener whose write
+//! finds the connection reset reads on to the end, and serves the requests that
+//! [outlive it](crate::Service::outlives_connection).
 
 use std::cell::Cell;
 use std::io;
@@ -105,6 +109,8 @@ struct Io {
     reply_bytes_mean: usize,
     opened: bool,
     half_closed: bool,
+    /// A write has found the peer gone.
+    is_reset: bool,
 }
 
 impl Driver {
@@ -122,6 +128,7 @@ impl Driver {
             reply_bytes_mean: FIRST_REPLY_BYTES,
             opened: false,
             half_closed: false,
+            is_reset: false,
         };
         if side == Side::Listener {
             (io.socket.conn.outbound).allow_direct_writes(io.direct_write());
@@ -252,13 +259,17 @@ impl Driver {
         {
             Poll::Pending => Poll::Pending,
             Poll::Ready(Err(error)) => Poll::Ready(Err(End::Io(error))),
+            // Once a write has taken the socket's error, a read reports the reset as an orderly end.
+            Poll::Ready(Ok(0)) if io.is_reset => {
+                Poll::Ready(Err(End::Io(io::ErrorKind::ConnectionReset.into())))
+            }
             Poll::Ready(Ok(0)) => {
                 io.socket.conn.note_end_by_peer();
                 Poll::Ready(Err(End::Peer))
             }
             Poll::Ready(Ok(count)) => {
                 io.add_work(count);
-                if io.side == Side::Listener && inbound.is_empty() {
+                if io.side == Side::Listener && !io.is_reset && inbound.is_empty() {
                     *place = turn::join(&io.endpoint, &io.socket, scratch.data());
                 }
                 Poll::Ready(match place {
@@ -328,6 +339,10 @@ impl Io {
         while !self.unsent.is_empty() {
             match self.socket.poll_write(cx, &self.unsent) {
                 Poll::Pending => return Ok(true),
+                Poll::Ready(Err(error)) if self.side == Side::Listener && is_reset(&error) => {
+                    self.is_reset = true;
+                    self.unsent.clear();
+                }
                 Poll::Ready(Err(error)) => return Err(error.into()),
                 Poll::Ready(Ok(0)) => return Err(End::Peer),
                 Poll::Ready(Ok(count)) => {
@@ -408,11 +423,13 @@ impl Io {
                 Err(error) => return Stop::Broken(error.into()),
             };
             if !header.is_response() {
-                starts.push(*at);
-                requests.push(Request {
-                    header,
-                    body: frame.body,
-                });
+                if !self.is_reset || self.endpoint.service.outlives_connection(&header) {
+                    starts.push(*at);
+                    requests.push(Request {
+                        header,
+                        body: frame.body,
+                    });
+                }
             } else if self.socket.conn.pending.waits(header.opaque) {
                 let body = Bytes::copy_from_slice(frame.body);
                 self.socket
@@ -499,6 +516,14 @@ impl Drop for Io {
                 .guard(conn.peer_addr(), |service| service.closed(&conn));
         }
     }
+}
+
+/// After any other error of a write, a read is not certain to reach an end.
+fn is_reset(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset
+    )
 }
 
 /// Empties the list and gives its memory to a list of another lifetime: collecting a vector's own

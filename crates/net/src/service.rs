@@ -77,6 +77,12 @@ pub trait Service: Send + Sync + 'static {
         }
     }
 
+    /// Whether a request that has arrived is still served after a write has found its peer gone. Its reply is
+    /// discarded.
+    fn outlives_connection(&self, _header: &Header<'_>) -> bool {
+        false
+    }
+
     /// A connection was opened; nothing has been read from it yet.
     fn opened(&self, _conn: &Arc<Connection>) {}
 

@@ -104,7 +104,7 @@ func TestPushGoesOnWhereItStopped(t *testing.T) {
 		}
 		return later == count
 	})
-	// The client answers the last messages of a stop without committing them at times; all of them would be a loss of progress.
+	// The client does not wait for its last commits, so the next consumer may overtake some; all would be a loss of progress.
 	if again := len(after.distinct()) - count; again >= count {
 		t.Errorf("%d messages came again", again)
 	}

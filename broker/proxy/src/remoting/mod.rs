@@ -18,7 +18,7 @@ use rmq_net::{
     BindError, CLIENT_TIMEOUT, Connection, ConnectionId, IoThreads, ListenOptions, Listener,
     Outbox, Request, Service,
 };
-use rmq_protocol::remoting::{Command, ExtFields, response_code};
+use rmq_protocol::remoting::{Command, ExtFields, Header, response_code};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use self::registration::{HEARTBEATS_BYTES_MAX, Registration};
@@ -166,6 +166,10 @@ impl Service for Front {
                 out.send(&busy.with_remark(why));
             }
         }
+    }
+
+    fn outlives_connection(&self, header: &Header<'_>) -> bool {
+        rmq_requests::outlives_connection(header.code, header.is_oneway())
     }
 
     fn closed(&self, conn: &Arc<Connection>) {

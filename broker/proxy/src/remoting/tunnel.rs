@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use rmq_net::{CallError, Connection};
+use rmq_net::{CLIENT_TIMEOUT, CallError, Connection};
 use rmq_protocol::remoting::{
     Command, FLAG_RESPONSE, VERSION_STANDARD_JSON, request_code, response_code,
 };
-use rmq_requests::{Via, via};
+use rmq_requests::{Via, outlives_connection, via};
 use rmq_types::java_hash;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::coop::unconstrained;
@@ -59,13 +59,16 @@ pub(super) async fn run(
 
 async fn serve(tunnel: &Arc<Tunnel>, conn: &Connection, mut requests: mpsc::Receiver<Admitted>) {
     let mut open = FuturesUnordered::new();
+    // The exchanges that go on after the client has closed its connection.
+    let mut lasting = FuturesUnordered::new();
     loop {
         tokio::select! {
-            request = requests.recv(), if open.len() < OPEN_MAX => {
-                let Some(mut request) = request else { return };
+            request = requests.recv(), if open.len() + lasting.len() < OPEN_MAX => {
+                let Some(mut request) = request else { break };
                 let command = &mut request.0;
+                let is_lasting = outlives_connection(command.code, command.is_oneway());
                 // A client closes its connection when a request times out, and repeats the request elsewhere.
-                if !conn.is_open() && !command.is_oneway() {
+                if !conn.is_open() && !command.is_oneway() && !is_lasting {
                     continue;
                 }
                 if let Err(refusal) = tunnel.proxy.access.relay(command, conn.peer_addr()).await {
@@ -78,12 +81,17 @@ async fn serve(tunnel: &Arc<Tunnel>, conn: &Connection, mut requests: mpsc::Rece
                 let begun = poll_fn(|cx| Poll::Ready(exchange.as_mut().poll(cx))).await;
                 match begun {
                     Poll::Ready(answer) => give(conn, answer),
+                    Poll::Pending if is_lasting => lasting.push(exchange),
                     Poll::Pending => open.push(exchange),
                 }
             }
             Some(answer) = open.next() => give(conn, answer),
+            Some(answer) = lasting.next() => give(conn, answer),
         }
     }
+    drop(open);
+    // Brokers count the client as a member until its line ends, so a hung broker must not keep the line for long.
+    let _ = tokio::time::timeout(CLIENT_TIMEOUT, lasting.count()).await;
 }
 
 fn give(conn: &Connection, answer: Option<Command>) {

@@ -4,5 +4,6 @@
 mod client;
 mod common;
 mod fairness;
+mod last_requests;
 mod listener;
 mod tls;

@@ -23,7 +23,7 @@ use crate::dial::{AddressMap, Dialer};
 use crate::drive::{Driver, Side};
 use crate::endpoint::{Endpoint, Limits};
 use crate::name::Name;
-use crate::outbound::KEPT_BYTES_MAX;
+use crate::outbound::{KEPT_BYTES_MAX, Phase};
 use crate::socket::Socket;
 use crate::tls::{ClientTls, Session};
 use crate::{CallError, Connection, Service};
@@ -221,6 +221,14 @@ impl Client {
         if let Some(conn) = held.and_then(|mut place| place.conn.take()) {
             conn.close();
         }
+    }
+
+    /// Writes what was handed to the connections, which dropping the client would discard, and waits until the peers
+    /// have closed them. Waiting calls fail. A hung peer never closes, so the caller sets a time limit.
+    pub async fn drain(&self) {
+        let mut tasks = std::mem::take(&mut *self.shared.tasks.lock());
+        self.shared.endpoint.advance_all(Phase::Draining);
+        while tasks.join_next().await.is_some() {}
     }
 
     fn slot(&self, addr: &str) -> Slot {

@@ -13,6 +13,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use rmq_net::{CallError, Client, ClientOptions, ClientSecurity};
 use rmq_protocol::remoting::Command;
 
@@ -51,6 +52,11 @@ pub trait Upstream: std::fmt::Debug + Send + Sync + 'static {
     fn relay(&self, peer: Arc<dyn Peer>) -> Arc<dyn Upstream> {
         self.line(peer)
     }
+
+    /// Completes once brokers have read the one-way requests, which are lost if a line is dropped earlier.
+    fn drain(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
 }
 
 impl Upstream for Client {
@@ -71,6 +77,10 @@ impl Upstream for Client {
 
     fn relay(&self, peer: Arc<dyn Peer>) -> Arc<dyn Upstream> {
         open_line(peer, self.security().clone().without_credentials())
+    }
+
+    fn drain(&self) -> BoxFuture<'_, ()> {
+        Box::pin(Client::drain(self))
     }
 }
 

@@ -68,7 +68,7 @@ async fn serve(tunnel: &Arc<Tunnel>, conn: &Connection, mut requests: mpsc::Rece
                 let command = &mut request.0;
                 let is_lasting = outlives_connection(command.code, command.is_oneway());
                 // A client closes its connection when a request times out, and repeats the request elsewhere.
-                if !conn.is_open() && !command.is_oneway() && !is_lasting {
+                if !conn.is_open() && !is_lasting {
                     continue;
                 }
                 if let Err(refusal) = tunnel.proxy.access.relay(command, conn.peer_addr()).await {
@@ -90,8 +90,12 @@ async fn serve(tunnel: &Arc<Tunnel>, conn: &Connection, mut requests: mpsc::Rece
         }
     }
     drop(open);
+    let deliver = async {
+        lasting.count().await;
+        tunnel.line.drain().await;
+    };
     // Brokers count the client as a member until its line ends, so a hung broker must not keep the line for long.
-    let _ = tokio::time::timeout(CLIENT_TIMEOUT, lasting.count()).await;
+    let _ = tokio::time::timeout(CLIENT_TIMEOUT, deliver).await;
 }
 
 fn give(conn: &Connection, answer: Option<Command>) {

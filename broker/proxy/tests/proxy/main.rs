@@ -4,6 +4,7 @@
 mod access;
 mod common;
 mod failures;
+mod last_requests;
 mod lite;
 mod lost_pops;
 mod members;

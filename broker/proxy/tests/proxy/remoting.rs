@@ -1,16 +1,13 @@
 //! Clients of the 4.x protocol, for whom the proxy is NameServer and broker.
 
-use std::io::Write as _;
-use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::common::Stage;
-use bytes::BytesMut;
 use rmq_net::{Client, ClientOptions, Connection, Outbox, Request, Service};
 use rmq_protocol::body::{HeartbeatData, TopicRouteData};
 use rmq_protocol::header::{PopMessage, SendMessageV2};
-use rmq_protocol::remoting::{Command, Serializer, request_code as req, response_code as resp};
+use rmq_protocol::remoting::{Command, request_code as req, response_code as resp};
 use rmq_proxy::{AccessAddr, RemotingPort};
 
 const WITHIN: Duration = Duration::from_mins(1);
@@ -29,7 +26,7 @@ impl Service for Answers {
 pub(crate) struct Front {
     pub(crate) stage: Stage,
     client: Client,
-    addr: String,
+    pub(crate) addr: String,
 }
 
 impl Front {
@@ -52,7 +49,7 @@ impl Front {
     }
 }
 
-fn send(broker: Option<&str>) -> Command {
+pub(crate) fn send(broker: Option<&str>) -> Command {
     let header = SendMessageV2 {
         producer_group: "p".into(),
         topic: "t".into(),
@@ -213,41 +210,6 @@ async fn brokers_know_the_client_and_can_ask_it_until_it_goes() {
     assert_eq!(answer.remark.as_deref(), Some("me"));
     front.client.close(&front.addr);
     fake.until(|state| state.ended_lines == [0]).await;
-}
-
-/// As Go's client at its shutdown: without the one-way flag, and without waiting. Returns once the line has ended.
-async fn commit_and_leave(front: &Front, queues: usize) {
-    let mut frames = BytesMut::new();
-    for queue in 0..queues {
-        Command::request(req::UPDATE_CONSUMER_OFFSET)
-            .with_ext("consumerGroup", "g")
-            .with_ext("topic", "t")
-            .with_ext("queueId", queue.to_string())
-            .with_ext("commitOffset", "1")
-            .encode(Serializer::Json, &mut frames);
-    }
-    let mut stream = TcpStream::connect(&front.addr).unwrap();
-    stream.write_all(&frames).unwrap();
-    drop(stream);
-    let fake = &front.stage.fake;
-    fake.until(|state| state.ended_lines == [0]).await;
-}
-
-#[tokio::test]
-async fn the_commits_of_a_client_that_closes_at_once_reach_the_broker() {
-    let front = Front::new(&[("a", "h:1")]).await;
-    commit_and_leave(&front, 50).await;
-    let commit = (0, "h:1".to_owned(), req::UPDATE_CONSUMER_OFFSET);
-    assert_eq!(front.stage.fake.state().lined, vec![commit; 50]);
-}
-
-#[tokio::test]
-async fn a_hung_broker_does_not_keep_the_line_of_a_client_that_has_left() {
-    let front = Front::new(&[("a", "h:1")]).await;
-    let fake = &front.stage.fake;
-    fake.set(|state| state.frozen = vec!["h:1"]);
-    commit_and_leave(&front, 1).await;
-    assert_eq!(fake.state().unanswered, [req::UPDATE_CONSUMER_OFFSET]);
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
-use rmq_net::CallError;
+use rmq_net::{CallError, ClientOptions};
 use rmq_protocol::body::{
     BrokerData, ClusterInfo, HeartbeatData, QueueData, SubscriptionGroupConfig, TopicConfig,
     TopicRouteData,
@@ -131,6 +131,8 @@ pub(crate) struct State {
     pub frozen: Vec<&'static str>,
     /// The codes of the requests that went there.
     pub unanswered: Vec<i32>,
+    /// Remoting clients' requests go over sockets, to brokers that the test listens for.
+    pub relays_over_sockets: bool,
     /// The NameServer that lists no broker.
     pub empty_name_server: Option<&'static str>,
     /// The group that has none of the topics.
@@ -515,6 +517,13 @@ impl Upstream for Line {
 }
 
 impl Upstream for Fake {
+    fn relay(&self, peer: Arc<dyn Peer>) -> Arc<dyn Upstream> {
+        if self.state().relays_over_sockets {
+            return rmq_net::Client::new(ClientOptions::default()).relay(peer);
+        }
+        self.line(peer)
+    }
+
     fn line(&self, peer: Arc<dyn Peer>) -> Arc<dyn Upstream> {
         let mut peers = self.peers.lock().unwrap();
         peers.push(peer);

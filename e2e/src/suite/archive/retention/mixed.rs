@@ -10,6 +10,7 @@ use crate::process::End;
 use crate::suite::durability::earlier::{self, FORMAT_3, Profile};
 use crate::suite::fixtures::group::{Group, Role};
 use crate::suite::fixtures::nodes::Nodes;
+use crate::suite::fixtures::wire::send_request;
 use std::fs;
 use std::path::PathBuf;
 
@@ -54,6 +55,15 @@ impl Mixed {
                 it.master_address.as_ref() == Some(&self.members[1 - member].0)
             })?;
         self.group.cluster.start_as(address, binary, lines)?;
+        self.await_replication()
+    }
+
+    /// A replica that restarts quickly stays in the set before it follows again, so the set alone proves nothing.
+    /// A send is acknowledged only once every member of the set has it.
+    fn await_replication(&self) -> anyhow::Result<()> {
+        until_done(LIMIT, "an acknowledged send", || {
+            Link::to(&self.group.routed_master()?)?.ask(send_request(0))
+        })?;
         self.group.await_whole()
     }
 }

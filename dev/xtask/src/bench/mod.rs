@@ -197,6 +197,29 @@ mod tests {
     }
 
     #[test]
+    fn a_table_names_the_rate_at_which_a_system_was_not_measured() {
+        let mut results = sample("proxied");
+        let rows = &mut results.get_mut("proxied").unwrap().rows;
+        rows.push(Row::new(results::HIGHEST, rows[0].series.clone()));
+        assert!(!tables::page(&results).contains("not measured"));
+
+        let rows = &mut results.get_mut("proxied").unwrap().rows;
+        rows[0].series.retain(|it| it.name != JAVA);
+        let page = tables::page(&results);
+        let note = "500 messages/s: Apache RocketMQ was not measured; its highest rate is 400.";
+        assert!(page.contains(note), "{page}");
+    }
+
+    #[test]
+    fn a_small_ratio_is_not_shown_as_zero() {
+        let mut results = sample("group");
+        let row = &mut results.get_mut("group").unwrap().rows[0];
+        row.series[0].runs[0].insert(Figure::P99Micros, 5000.0);
+        let page = tables::page(&results);
+        assert!(page.contains("| 5,000 | below 0.01 |"), "{page}");
+    }
+
+    #[test]
     fn the_readme_repeats_the_recommended_settings_and_the_waits() {
         let mut results: Results = ["group", "waits", "recommended"]
             .into_iter()

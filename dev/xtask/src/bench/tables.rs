@@ -9,7 +9,7 @@ use crate::results::Figure::{
     P50Micros, P99Micros, PauseMillis, RequestsPerHour, ResidentMib, TopicsPerSecond,
     WakeUpsPerMessage, WakeUpsPerSecond,
 };
-use crate::results::{JAVA, Method, OURS, Results, Row, family, number};
+use crate::results::{HIGHEST, JAVA, Method, OURS, Results, Row, family, number};
 use std::collections::BTreeSet;
 
 /// A family of scenarios, its heading, what it measures, and the figures that the page shows.
@@ -285,7 +285,7 @@ fn table(rows: &[&Row], figures: &[Figure]) -> Option<String> {
             // A fixed rate is in the row's name, and latency at the highest only measures a queue.
             let says_nothing = match figure {
                 MessagesPerSecond => row.rate.is_some(),
-                P99Micros => row.name == crate::results::HIGHEST,
+                P99Micros => row.name == HIGHEST,
                 _ => false,
             };
             let cell = |name: &str| row.of(name)?.cell(figure);
@@ -299,7 +299,7 @@ fn table(rows: &[&Row], figures: &[Figure]) -> Option<String> {
             let mut line = vec![std::mem::take(&mut first), figure.title().to_owned()];
             if is_wide {
                 line.extend(names.iter().map(|name| cell(name).unwrap_or_default()));
-                let ratio = row.ratio(OURS, JAVA, figure).map(number);
+                let ratio = row.ratio(OURS, JAVA, figure).map(ratio_cell);
                 line.extend(has_ratio.then(|| ratio.unwrap_or_default()));
             } else {
                 line.push(named.join("; "));
@@ -312,6 +312,40 @@ fn table(rows: &[&Row], figures: &[Figure]) -> Option<String> {
         .map(|it| format!("| {} |", it.join(" | ")))
         .collect();
     (lines.len() > 2).then(|| lines.join("\n"))
+}
+
+/// With two decimals, a small ratio would read as zero.
+fn ratio_cell(ratio: f64) -> String {
+    if ratio > 0.0 && ratio < 0.005 {
+        "below 0.01".to_owned()
+    } else {
+        number(ratio)
+    }
+}
+
+/// Explains the empty cells of the fixed rates that the harness skips, because a system cannot safely reach them.
+fn skipped_rates(rows: &[Row]) -> Vec<String> {
+    let Some(highest) = rows.iter().find(|row| row.name == HIGHEST) else {
+        return Vec::new();
+    };
+    let mut notes = Vec::new();
+    for row in rows.iter().filter(|row| row.rate.is_some()) {
+        let absent = highest
+            .series
+            .iter()
+            .filter(|it| row.of(&it.name).is_none());
+        for series in absent {
+            if let Some(reached) = series.value(MessagesPerSecond) {
+                notes.push(format!(
+                    "{}: {} was not measured; its highest rate is {}.",
+                    title(row),
+                    label(&series.name),
+                    number(reached)
+                ));
+            }
+        }
+    }
+    notes
 }
 
 /// Names the host only if it is not `last_host`.
@@ -345,6 +379,7 @@ fn method(results: &Results, wanted: &str, last_host: &mut String) -> String {
             lines.push(format!("Servers and clients share {host}."));
             last_host.clone_from(host);
         }
+        notes.extend(skipped_rates(&measured.rows));
         for row in &measured.rows {
             notes.extend(row.notes.iter().map(|note| format!("{}.", label(note))));
             for series in row.series.iter().filter(|it| !row.is_sustained(&it.name)) {

@@ -1,7 +1,7 @@
 //! Remoting clients that write their last requests and close without waiting.
 
 use std::io::Write as _;
-use std::net::{SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -94,4 +94,25 @@ async fn a_hung_broker_does_not_keep_the_line_of_a_client_that_has_left() {
     write_and_leave(&front, &[commit()]);
     fake.until(|state| state.ended_lines == [0]).await;
     assert_eq!(fake.state().unanswered, [req::UPDATE_CONSUMER_OFFSET]);
+}
+
+#[tokio::test]
+async fn a_broker_that_never_reads_the_last_one_way_write_is_disconnected() {
+    let broker = TcpListener::bind("127.0.0.1:0").unwrap();
+    broker.set_nonblocking(true).unwrap();
+    let addr = broker.local_addr().unwrap().to_string().leak();
+    let front = Front::new(&[("a", addr)]).await;
+    let fake = &front.stage.fake;
+    fake.set(|state| state.relays_over_sockets = true);
+
+    write_and_leave(&front, &[one_way(commit())]);
+    let (mut stream, _) = eventually("the proxy connects", async || broker.accept().ok()).await;
+
+    // The proxy ends its half of the stream at once, so only a failed write shows that it has released the socket.
+    let mut stray_response = BytesMut::new();
+    Command::success(i32::MAX).encode(Serializer::Json, &mut stray_response);
+    eventually("the proxy releases its socket", async || {
+        stream.write_all(&stray_response).is_err()
+    })
+    .await;
 }

@@ -53,11 +53,10 @@ pub(crate) fn apply_id(state: &mut State, command: &ApplyBrokerId) -> Result<Out
         .groups
         .entry(command.group.clone())
         .or_insert_with(|| BrokerGroup::new(cluster, next));
-    let address = command.check_code.split(';').next().unwrap_or_default();
     group.replicas.insert(
         broker,
         Replica {
-            address: address.to_owned(),
+            address: first_address(&command.check_code).to_owned(),
             check_code: command.check_code.clone(),
             ..Replica::default()
         },
@@ -65,6 +64,11 @@ pub(crate) fn apply_id(state: &mut State, command: &ApplyBrokerId) -> Result<Out
     group.next_id = after;
     state.dropped.remove(&command.group);
     Ok(Outcome::IdApplied { broker })
+}
+
+/// The address at which a broker applied for its id.
+pub(crate) fn first_address(check_code: &str) -> &str {
+    check_code.split(';').next().unwrap_or_default()
 }
 
 pub(crate) fn register(state: &mut State, command: &RegisterBroker) -> Result<Outcome, Refusal> {

@@ -15,7 +15,8 @@ use super::watch::{Member, Watch};
 use crate::{
     choose::{Ballot, Grounds},
     command::{AckPolicy, Election, ReplicaFacts},
-    state::BrokerGroup,
+    members::first_address,
+    state::{BrokerGroup, Replica},
 };
 
 type Members = BTreeMap<BrokerId, ReplicaFacts>;
@@ -49,6 +50,7 @@ pub(super) fn weigh(group: &BrokerGroup, members: &mut Members) {
     name_unrelated_logs(group, members);
     doubt_twin_of_master(group, members);
     discount_newcomers(group, members);
+    await_new_ids(group, members);
     keep_quorum_after_forgetting(group, members);
 }
 
@@ -86,8 +88,9 @@ fn discount_newcomers(group: &BrokerGroup, members: &mut Members) {
     let related = || members.iter().filter(|(_, one)| !one.is_foreign(group));
     let may_be_copy = |(id, facts): (&BrokerId, &ReplicaFacts)| {
         let continuity = facts.member.map(|report| report.continuity);
+        let brought_id = continuity == Some(Continuity::Moved) && !applied_in_place(group, *id);
         // Ids rise, so a volume that was only emptied in place has a higher id than the one that it replaces.
-        let displaced = |former| continuity == Some(Continuity::Moved) || former > *id;
+        let displaced = |former| brought_id || former > *id;
         let is_old = facts.max_offset > 0 && !facts.holds(group.log().confirmed);
         is_old && replaced_by(group, *id).any(displaced)
     };
@@ -103,6 +106,35 @@ fn discount_newcomers(group: &BrokerGroup, members: &mut Members) {
     for report in reports.filter(|report| report.expected > 0) {
         report.expected = report.expected.saturating_add(newcomers);
     }
+}
+
+/// Whether member `id` applied for its id at its present address, and so did not bring it from another volume.
+fn applied_in_place(group: &BrokerGroup, id: BrokerId) -> bool {
+    let replica = group.replicas().get(&id);
+    replica.is_some_and(|replica| first_address(&replica.check_code) == replica.address)
+}
+
+/// A member that has lost only its id still has its log, yet its former id counts as gone once it enrolls under a
+/// new one. Until the new id is heard, restarted members count as moved, so that the election waits for it.
+fn await_new_ids(group: &BrokerGroup, members: &mut Members) {
+    let is_awaited = |(id, replica): (&BrokerId, &Replica)| {
+        !replica.replaced
+            && !members.contains_key(id)
+            && replaced_by(group, *id).any(|former| is_elector(group, former))
+    };
+    if !group.replicas().iter().any(is_awaited) {
+        return;
+    }
+    let reports = members.values_mut().filter_map(|one| one.member.as_mut());
+    for report in reports.filter(|report| report.continuity == Continuity::Restarted) {
+        report.continuity = Continuity::Moved;
+    }
+}
+
+/// Whether member `id` may have acknowledged messages of this epoch or of an unsettled one.
+fn is_elector(group: &BrokerGroup, id: BrokerId) -> bool {
+    let earlier = group.unsettled();
+    group.set().contains(&id) || earlier.is_some_and(|earlier| earlier.members.contains(&id))
 }
 
 /// The former ids at the address of member `id`.
@@ -160,11 +192,9 @@ fn count_misleads(group: &BrokerGroup, members: &Members) -> bool {
         return false;
     }
     let witnesses = heard.values().filter(|facts| facts.max_offset > 0).count();
-    let earlier = group.unsettled().map(|earlier| &earlier.members);
-    let elects = |id| group.set().contains(id) || earlier.is_some_and(|ids| ids.contains(id));
     group.replicas().iter().any(|(id, replica)| {
         let absent = !replica.replaced && !heard.contains_key(id);
-        absent && (witnesses < expected || elects(id))
+        absent && (witnesses < expected || is_elector(group, *id))
     })
 }
 
@@ -185,21 +215,23 @@ pub(super) fn rank_by<K: Ord>(members: &mut Members, key: impl Fn(BrokerId, &Rep
     }
 }
 
+/// The winner, if enough members that have not restarted elect it.
+pub(super) fn unbroken_winner(group: &BrokerGroup, election: &Election) -> Option<BrokerId> {
+    match Ballot::new(group, election, election.guard?).choose() {
+        Ok((winner, Grounds::Unbroken)) => Some(winner),
+        _ => None,
+    }
+}
+
 /// Leaves out a winner whose log begins late, if members that begin earlier are enough for an election. They
 /// then hold every acknowledged message, so whatever it has beyond their ends was never acknowledged.
 pub(super) fn pass_over_short_log(group: &BrokerGroup, election: &mut Election) {
     let short = short_logs(group, &election.alive);
-    let Some(guard) = election.guard else {
-        return;
-    };
     // A master that acknowledges alone has acknowledged every byte of the longer log.
     if short.is_empty() || group.ack() == AckPolicy::Async {
         return;
     }
-    let winner = |election: &Election| match Ballot::new(group, election, guard).choose() {
-        Ok((winner, Grounds::Unbroken)) => Some(winner),
-        _ => None,
-    };
+    let winner = |election: &Election| unbroken_winner(group, election);
     let Some(lacks) = winner(election).and_then(|winner| short.get(&winner)) else {
         return;
     };

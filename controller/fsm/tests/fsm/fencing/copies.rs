@@ -77,3 +77,49 @@ fn a_group_whose_addresses_change_in_a_power_cut_elects_a_log_with_every_confirm
     world.run(200);
     assert_eq!(world.master(), Some(1));
 }
+
+#[test]
+fn a_copy_that_has_applied_for_an_id_of_its_own_hides_no_original() {
+    let mut world = World::new(QUORUM);
+    world.kill_all();
+    world.add_newcomer();
+    apply(&mut world.state, &apply_id(5, "10.0.0.2:10911;1"));
+    world.start(5, 600).report.continuity = Continuity::Moved;
+    world.move_to(5, 2);
+    world.start(1, 1000).may_lack = true;
+    world.start(3, 1000).may_lack = true;
+    world.expect_members(4);
+    world.run(200);
+    assert_eq!(world.master(), Some(1));
+}
+
+/// Master 1 of a pair returns from a snapshot. Member 2 has taken id 4, and has sent no heartbeat under it.
+fn with_unheard_new_id() -> World {
+    let mut world = World::new(QUORUM);
+    world.shrink_to(&[1, 2]);
+    world.kill_all();
+    apply(&mut world.state, &apply_id(4, "10.0.0.2:10911;1"));
+    world.start(4, 1010);
+    world.move_to(4, 2);
+    world.members.remove(&4);
+    world.start(1, 1000);
+    world.run(2000);
+    world
+}
+
+#[test]
+fn a_member_that_has_lost_only_its_id_is_heard_before_a_restarted_one_is_elected() {
+    let mut world = with_unheard_new_id();
+    assert_eq!(world.cause(), Some(WaitCause::RestartedMembers));
+    world.start(4, 1010);
+    world.move_to(4, 2);
+    world.run(200);
+    assert_eq!(world.master(), Some(4));
+}
+
+#[test]
+fn a_new_id_that_is_never_heard_delays_an_election_only_for_the_wait_for_restarted_members() {
+    let mut world = with_unheard_new_id();
+    world.run(120_000);
+    assert_eq!(world.master(), Some(1));
+}

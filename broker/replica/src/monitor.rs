@@ -118,7 +118,8 @@ impl Monitor {
 
     /// Only the member's own process and volume count, so refusals for any other reason never make it stalled.
     fn note_stoppages(&mut self, now: Moment, before: Sample) {
-        let (sample, stall) = (self.latest, self.stall_millis());
+        let sample = self.latest;
+        let stall = self.stall_millis();
         let flush_blocks = self.sync_flush || sample.is_io_blocked;
         let flushing_for = sample.flushing_for * u64::from(flush_blocks);
         // A send waits for the flush under way and then for its own, so two such flushes in a row fail most.

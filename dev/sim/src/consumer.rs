@@ -18,7 +18,8 @@ pub(crate) struct Consumer {
 impl World {
     /// Takes what the master has for the consumer now.
     pub(crate) fn consume(&mut self) {
-        let (node, now) = (self.checker.master, self.env.now);
+        let node = self.checker.master;
+        let now = self.env.now;
         let Some(broker) = node.checked_sub(CONTROLLERS).map(|at| &self.brokers[at]) else {
             return;
         };

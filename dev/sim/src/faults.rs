@@ -221,7 +221,9 @@ fn draw(
         Part::BrokerId,
         Part::Tables,
     ];
-    let (one, other, any) = (broker(rng, setup), broker(rng, setup), anyone(rng, setup));
+    let one = broker(rng, setup);
+    let other = broker(rng, setup);
+    let any = anyone(rng, setup);
     let fault = match kind {
         0 => Fault::Kill(any),
         1 => Fault::Kill(one),

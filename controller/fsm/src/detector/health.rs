@@ -28,7 +28,7 @@ use crate::{
 /// A successor must be this many times as fast as the master.
 const BETTER_FACTOR: u64 = 4;
 /// After a stall of this length, a successor that is merely slow is better than none.
-const LONG_STALL_MILLIS: u64 = 8000;
+const LONG_STALL_MILLIS: u64 = 6000;
 const LONG_STALL_FACTOR: u64 = 2;
 /// A stall must outlast two heartbeats, because members recover from a common one at different moments.
 const STALL_PATIENCE_MILLIS: u64 = 1000;
@@ -117,6 +117,10 @@ impl RecentMoves {
 impl Member {
     fn health(&self) -> Option<HealthReport> {
         self.report()?.health
+    }
+
+    fn is_recent(&self, now: Moment, settings: &Settings) -> bool {
+        now.since(self.heard_at) <= settings.lease_millis / 2
     }
 }
 
@@ -217,7 +221,6 @@ impl Watch {
         group: &BrokerGroup,
         settings: &Settings,
     ) -> BTreeMap<BrokerId, ReplicaFacts> {
-        let is_recent = |member: &Member| now.since(member.heard_at) <= settings.lease_millis / 2;
         let own = self.master_health().and_then(|health| health.impairment);
         let hang = own.filter(|own| own.kind == ImpairmentKind::HungVolume);
         // An idle member may not have noticed yet that its volume hangs too.
@@ -232,7 +235,7 @@ impl Watch {
                 && self
                     .members
                     .get(id)
-                    .is_some_and(|member| is_recent(member) && has_flushed(member))
+                    .is_some_and(|member| member.is_recent(now, settings) && has_flushed(member))
                 && facts.impairment().is_none_or(|one| !one.kind.is_stall())
         });
         members
@@ -299,6 +302,13 @@ impl Watch {
         })
     }
 
+    fn are_replicas_silent(&self, step: &Step<'_>) -> bool {
+        let mut members = self.members.iter();
+        members.all(|(id, member)| {
+            Some(*id) == step.group.master() || !member.is_recent(step.now, step.settings)
+        })
+    }
+
     /// Begins to replace a master that has been impaired for long enough.
     pub(super) fn review_health(&mut self, step: &Step<'_>) {
         let now = step.now;
@@ -306,6 +316,8 @@ impl Watch {
             return;
         }
         let health = self.master_health();
+        let reported = health.map(|health| health.min_in_sync);
+        self.min_in_sync = reported.filter(|count| *count > 0).or(self.min_in_sync);
         if let Some(health) = health.filter(|health| is_stalled(*health)) {
             self.review_reach(step, health);
         }
@@ -314,6 +326,8 @@ impl Watch {
         let works = health.is_some_and(|health| {
             !is_stalled(health) && health.impairment.is_none_or(|own| own.kind.is_slowness())
         });
+        // A successor that stands still at times would otherwise have to outlast the patience in one of its turns.
+        let is_unchanged = health.is_some_and(is_stalled) && self.are_replicas_silent(step);
         let suspicion = &mut self.suspicion;
         suspicion.works_since = works.then(|| suspicion.works_since.unwrap_or(now));
         if is_old(suspicion.works_since, now, OUTAGE_OVER_MILLIS) {
@@ -321,7 +335,9 @@ impl Watch {
             self.cut_off.clear();
         }
         suspicion.since = wanted.map(|_| suspicion.since.unwrap_or(now));
-        suspicion.stalled_since = stall.map(|_| suspicion.stalled_since.unwrap_or(now));
+        if !is_unchanged {
+            suspicion.stalled_since = stall.map(|_| suspicion.stalled_since.unwrap_or(now));
+        }
         let Some(wanted) = wanted.filter(|wanted| self.has_lasted(step, *wanted)) else {
             return;
         };
@@ -395,6 +411,27 @@ impl Watch {
     fn depose(&mut self, now: Moment, cause: Impairment) {
         self.suspicion.verdict = Some(cause);
         self.lose(now, LostReason::Stalled(cause.kind));
+    }
+
+    /// Elects as if the members whose volumes hang were dead, so that they are not in the next set and no send waits
+    /// for their removal. They stay if the set would be too small without them.
+    pub(super) fn leave_out_hung_members(&self, group: &BrokerGroup, election: &mut Election) {
+        let Some(min_in_sync) = self.min_in_sync else {
+            return;
+        };
+        let is_hung = |facts: &ReplicaFacts| {
+            let kind = facts.impairment().map(|it| it.kind);
+            kind == Some(ImpairmentKind::HungVolume)
+        };
+        let mut without = election.clone();
+        without.alive.retain(|_, facts| !is_hung(facts));
+        let stays = |id: &&BrokerId| without.alive.get(id).is_some_and(|facts| !facts.may_lack);
+        let staying = group.set().iter().filter(stays).count();
+        let winner = evidence::unbroken_winner(group, &without);
+        let is_same = winner.is_some() && winner == evidence::unbroken_winner(group, election);
+        if is_same && staying >= min_in_sync as usize {
+            *election = without;
+        }
     }
 
     /// Takes the next step of a switchover that [`Self::review_health`] began.

@@ -117,6 +117,8 @@ pub(super) struct Watch {
     pub(super) recent_moves: RecentMoves,
     /// The members that were with a master which reached too few others, since a master last worked.
     pub(super) cut_off: BTreeSet<BrokerId>,
+    /// The `minInSyncReplicas` of the last master. Other members do not report it.
+    pub(super) min_in_sync: Option<u32>,
 }
 
 /// The arguments of a tick.
@@ -657,6 +659,7 @@ impl Watch {
         election.guard = self.guard(step.now, step.settings);
         election.cause = self.suspicion.verdict;
         evidence::pass_over_short_log(step.group, &mut election);
+        self.leave_out_hung_members(step.group, &mut election);
         // A member fences only once the lease that it vouched for is over.
         let fence_max = step.settings.lease_millis + 2 * REPORTS_WAIT_MILLIS;
         let fenced = !self.fencing || all_heard || step.now.since(since) >= fence_max;

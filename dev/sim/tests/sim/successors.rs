@@ -71,14 +71,12 @@ fn the_slow_replica_of_a_pair_takes_over_however_its_master_ends() {
 
 #[test]
 fn a_replica_that_runs_one_second_in_five_takes_over() {
-    // It needs one of its seconds to fence a master that hangs, and another to remove it from the set.
-    for (end, millis) in [
-        (Kill(Master), 15_000),
-        (Stop(Master), 15_000),
-        (Impair(Master, HungVolume), 20_000),
-    ] {
-        let faults = [(0, Impair(Replica(0), Pauses(4000))), (40_000, end)];
-        assert_clients_wait_at_most(outcome(SYNC_PAIR, &faults, 70_000), millis);
+    for end in [Kill(Master), Stop(Master), Impair(Master, HungVolume)] {
+        // The master ends at each point of the replica's cycle.
+        for at in (40_000..45_000).step_by(250) {
+            let faults = [(0, Impair(Replica(0), Pauses(4000))), (at, end)];
+            assert_clients_wait_at_most(outcome(SYNC_PAIR, &faults, 70_000), 15_000);
+        }
     }
 }
 

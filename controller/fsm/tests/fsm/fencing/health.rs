@@ -223,3 +223,15 @@ fn an_id_that_was_replaced_may_not_be_in_the_next_set() {
     let eligible = world.detector.eligible(now, &world.state, &group());
     assert_eq!(eligible, ids(&[1, 2]));
 }
+
+#[test]
+fn a_hung_master_leaves_the_set_with_its_epoch_unless_the_minimum_needs_it() {
+    for (min_in_sync, set) in [(2, ids(&[2, 3])), (3, ids(&[1, 2, 3]))] {
+        let mut world = World::new(QUORUM);
+        world.impair(1, HUNG);
+        world.health(1).min_in_sync = min_in_sync;
+        world.run(3000);
+        assert_eq!(world.master(), Some(2));
+        assert_eq!(*world.group().set(), set);
+    }
+}

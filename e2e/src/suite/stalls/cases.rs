@@ -54,6 +54,10 @@ impl<'a> Incident<'a> {
 
     /// Waits for another master and then for sends at normal latency, and says when each came.
     fn await_successor(&self, limit: Duration) -> anyhow::Result<String> {
+        self.await_successor_at(limit, NORMAL_LATENCY * patience())
+    }
+
+    fn await_successor_at(&self, limit: Duration, latency: Duration) -> anyhow::Result<String> {
         let planned = until_done(limit, "a new master", || {
             let mut decided = self.rig.group().decided()?;
             let id = decided.master_broker_id;
@@ -62,9 +66,9 @@ impl<'a> Incident<'a> {
         })?;
         let how = if planned { "switchover" } else { "failover" };
         let elected = self.rig.run.shared.now();
-        let live = await_live(self.rig, NORMAL_LATENCY * patience())?;
+        let live = await_live(self.rig, latency)?;
         Ok(format!(
-            "a {how} after {} ms, sends at normal latency after {} ms",
+            "a {how} after {} ms, sends within {latency:?} each after {} ms",
             (elected - self.began) / 1000,
             (live - self.began) / 1000
         ))
@@ -74,6 +78,17 @@ impl<'a> Incident<'a> {
     fn check_latency_lasts(&self) -> anyhow::Result<()> {
         park_timeout(WATCHED);
         await_live(self.rig, NORMAL_LATENCY * patience()).map(drop)
+    }
+
+    /// A former master that is the only successor stays in sync, although every send waits for it.
+    fn check_successor_stays(&self) -> anyhow::Result<()> {
+        park_timeout(WATCHED);
+        let decided = self.rig.group().decided()?;
+        anyhow::ensure!(
+            decided.in_sync_replicas.len() == 2,
+            "the pair has given up its successor: {decided:?}"
+        );
+        await_live(self.rig, CLIENT_TIMEOUT).map(drop)
     }
 }
 
@@ -111,10 +126,13 @@ fn moves(
         let mut figures = String::new();
         clients.through("the fault", AFTERMATH, || {
             let incident = incident.insert(Incident::begin(rig, stall)?);
+            if matches!((kind, stall), (Kind::Pair, Stall::Starved)) {
+                figures = incident.await_successor_at(limit, CLIENT_TIMEOUT)?;
+                incident.check_successor_stays()?;
+                return Ok(None);
+            }
             figures = incident.await_successor(limit)?;
-            // A pair keeps its only successor in sync, so its sends wait for a starved replica too.
-            let is_awaited = matches!((kind, stall), (Kind::Pair, Stall::Starved));
-            if matches!(stall, Stall::Starved | Stall::SlowFlushes { .. }) && !is_awaited {
+            if matches!(stall, Stall::Starved | Stall::SlowFlushes { .. }) {
                 incident.check_latency_lasts()?;
             }
             Ok(None)

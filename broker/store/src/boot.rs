@@ -101,7 +101,8 @@ fn write(root: &Path, cache: &PageCache, flush: FlushMode, lacking: bool) -> io:
         FlushMode::Async { .. } => "async",
     };
     let state = if lacking { "lacking" } else { "whole" };
-    let (path, line) = (root.join(NAME), format!("{boot} {flush} {state} {mount}\n"));
+    let path = root.join(NAME);
+    let line = format!("{boot} {flush} {state} {mount}\n");
     if fs::read_to_string(&path).is_ok_and(|there| there == line) {
         // The marker of the present owner must be on the disk all the same.
         return fs::File::open(root)?.sync_all();
@@ -139,7 +140,8 @@ mod tests {
 
     #[test]
     fn a_loss_is_suspected_when_the_computer_went_down_under_async_flush() {
-        let (same, rebooted) = (cache("a", "m"), cache("b", "m"));
+        let same = cache("a", "m");
+        let rebooted = cache("b", "m");
         assert!(may_lack("a async whole m", &rebooted, true));
         assert!(!may_lack("a async whole m", &rebooted, false));
         assert!(!may_lack("a async whole m", &same, true));
@@ -169,7 +171,9 @@ mod tests {
     #[test]
     fn a_loss_is_remembered_until_it_is_made_good() {
         let dir = tempfile::tempdir().unwrap();
-        let (root, now, flush) = (dir.path(), cache("a", "m"), FlushMode::Sync);
+        let root = dir.path();
+        let now = cache("a", "m");
+        let flush = FlushMode::Sync;
         fs::write(root.join(NAME), "another async whole").unwrap();
         assert!(note(root, &now, true, flush).unwrap());
         assert!(note(root, &now, false, flush).unwrap());

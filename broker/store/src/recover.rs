@@ -87,7 +87,8 @@ pub(crate) fn recover(
 ) -> Result<(Parts, RecoveryReport), OpenError> {
     let clean = !folder.was_aborted();
     folder.mark_open()?;
-    let (root, cache) = (&folder.root, boot::PageCache::of(&folder.root, &folder.log));
+    let root = &folder.root;
+    let cache = boot::PageCache::of(&folder.root, &folder.log);
     let last_run = boot::last_run(root, &cache, !clean);
     // After the marker: the sync of this file's folder keeps the marker too.
     let may_lack_acknowledged = boot::note(root, &cache, !clean, options.flush)

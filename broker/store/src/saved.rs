@@ -311,7 +311,8 @@ fn set_aside(core: &Core) -> io::Result<bool> {
 /// Deletes the files that were set aside, oldest first, while they have expired or their volume is so full that
 /// unexpired log files would go. The caller keeps other rounds out.
 pub(crate) fn expire_set_aside(core: &Core) -> io::Result<()> {
-    let (dir, tuning) = (dir(core), core.tuned.get());
+    let dir = dir(core);
+    let tuning = core.tuned.get();
     for (tail, _) in list(&dir)?.iter().filter(|(tail, _)| tail.is_set_aside) {
         let age = core.clock.agreed().age_of(tail.saved_at.millis());
         let is_expired = age > tuning.reserved_for.as_millis() as i64;

@@ -89,7 +89,8 @@ fn io(source: impl Into<redb::Error>) -> DiskError {
 
 fn open_error(path: &Path, source: impl Into<redb::Error>) -> DiskError {
     use std::io::ErrorKind::{InvalidData, UnexpectedEof};
-    let (path, source) = (path.to_owned(), Box::new(source.into()));
+    let path = path.to_owned();
+    let source = Box::new(source.into());
     let is_damaged = match &*source {
         // No release has written an older format of redb's.
         redb::Error::Corrupted(_) | redb::Error::UpgradeRequired(_) => true,

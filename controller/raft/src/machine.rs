@@ -180,7 +180,8 @@ struct Snapshots {
 
 impl Snapshots {
     async fn store(&self, meta: SnapshotMeta, bytes: Vec<u8>) -> Result<(), StorageError> {
-        let (signature, last) = (Some(meta.signature()), meta.last_log_id);
+        let signature = Some(meta.signature());
+        let last = meta.last_log_id;
         let write = move |disk: &Disk| disk.put_snapshot(&meta, bytes);
         let failed = |error| StorageIOError::write_snapshot(signature, error);
         on_disk(&self.disk, write, failed).await?;

@@ -172,7 +172,8 @@ impl Node {
     /// Whether a read or a write of its file is overdue. The controller then neither leads nor follows.
     #[must_use]
     pub fn volume_hangs(&self) -> bool {
-        let (volume, now) = (self.disk.volume(), Instant::now());
+        let volume = self.disk.volume();
+        let now = Instant::now();
         // Nobody could do better than the only voter, so it has the most patience.
         let is_patient = || self.raft().is_some_and(members::is_alone);
         volume.is_stalled(now) && (volume.waited(now) > STALL_MAX || !is_patient())

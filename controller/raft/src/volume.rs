@@ -115,7 +115,8 @@ mod tests {
 
     #[test]
     fn an_operation_is_overdue_by_the_pace_of_recent_writes() {
-        let (volume, zero) = (Volume::default(), Instant::now());
+        let volume = Volume::default();
+        let zero = Instant::now();
         let at = |millis| zero + Duration::from_millis(millis);
         let assert_overdue_after = |millis| {
             let read = volume.begin(at(0));
@@ -139,7 +140,8 @@ mod tests {
 
     #[test]
     fn a_volume_is_quiet_some_time_after_its_last_write() {
-        let (volume, zero) = (Volume::default(), Instant::now());
+        let volume = Volume::default();
+        let zero = Instant::now();
         let second = Duration::from_secs(1);
         let write = volume.begin(zero);
         assert!(!volume.is_quiet_for(zero + second, Duration::ZERO));

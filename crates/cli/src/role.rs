@@ -206,7 +206,8 @@ where
     runtime.shutdown_timeout(Duration::from_secs(1));
     // The system reports a lack of inodes as a lack of space.
     if result.is_err() && rmq_broker::inodes_used_percent(place.data) == Some(100) {
-        let (folder, cause) = (place.data.display(), rmq_broker::NO_INODES);
+        let folder = place.data.display();
+        let cause = rmq_broker::NO_INODES;
         return result.with_context(|| format!("{folder}: {cause}"));
     }
     result

@@ -215,7 +215,8 @@ mod tests {
         let io = io.with_acceptor("accept").unwrap();
         let options = ListenOptions::new(([127, 0, 0, 1], 0).into());
         let listener = Listener::bind(&io, options, Arc::new(Refusing)).unwrap();
-        let (watchdog, address) = (io.watchdog(), listener.local_addr());
+        let watchdog = io.watchdog();
+        let address = listener.local_addr();
         let mut thread = io.handles().remove(0);
         let mut blocked = Vec::new();
         for round in 1..=2 {
@@ -234,7 +235,8 @@ mod tests {
             thread = watchdog.spare().unwrap();
         }
         let client = Client::new(ClientOptions::default());
-        let (address, within) = (address.to_string(), Duration::from_hours(1));
+        let address = address.to_string();
+        let within = Duration::from_hours(1);
         let response = soon(client.call(&address, Command::request(1), within)).await;
         assert!(response.is_ok(), "{response:?}");
 

@@ -8,7 +8,6 @@ use std::{
 
 use rmq_protocol::{
     body::{BrokerReplicasInfo, LogTrust, ReplicasInfo, WaitCause},
-    header::ElectMaster,
     remoting::{Command, request_code as code, response_code},
 };
 use rmq_testing::{eventually, soon};
@@ -66,17 +65,7 @@ pub(super) fn waits_for(info: &ReplicasInfo, cause: WaitCause) -> bool {
 }
 
 async fn force(group: &Group, broker_id: i64) {
-    let elect = ElectMaster {
-        cluster_name: "c".into(),
-        broker_name: "b".into(),
-        broker_id,
-        designate_elect: true,
-        invoke_time: 0,
-        expected_master_epoch: None,
-        acknowledge_data_loss: Some(true),
-    };
-    let elect = Command::request(code::CONTROLLER_ELECT_MASTER).with_header(&elect);
-    group.control(elect).await;
+    group.control(Group::forced_election(broker_id)).await;
 }
 
 fn empty(folder: &Path) {

@@ -9,7 +9,7 @@ use std::{
 use futures::future::join_all;
 use rmq_net::{CallError, Client, ClientOptions};
 use rmq_protocol::{
-    header::{ElectMaster, PULL_SUSPEND},
+    header::PULL_SUSPEND,
     remoting::{Command, request_code as code, response_code},
 };
 use rmq_replica::NotWritable;
@@ -283,15 +283,7 @@ async fn a_switchover_waits_for_a_send_whose_flush_is_slow_and_so_do_the_sends_b
     let (group, volume) = led_on_own_volume(2, &lines).await;
     let shared = group.brokers[0].shared();
     let replication = shared.role.member().unwrap();
-    let elect = Command::request(code::CONTROLLER_ELECT_MASTER).with_header(&ElectMaster {
-        cluster_name: "c".into(),
-        broker_name: "b".into(),
-        broker_id: 2,
-        designate_elect: true,
-        invoke_time: 0,
-        expected_master_epoch: None,
-        acknowledge_data_loss: None,
-    });
+    let elect = Group::switchover(2, None);
     let flush = volume.hang();
     let slow_flush = async {
         let is_fenced = async || replication.refusal() == Some(NotWritable::Fenced);

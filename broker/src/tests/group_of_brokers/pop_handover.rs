@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use rmq_protocol::{
     body::BrokerReplicasInfo,
-    header::{ElectMaster, FENCE_WRITES, FenceWrites},
+    header::{FENCE_WRITES, FenceWrites},
     remoting::{Command, request_code as code},
 };
 use rmq_testing::{eventually, soon};
@@ -52,16 +52,7 @@ pub(super) async fn switch_over(group: &Group, first: usize) -> usize {
     let told = &told.replicas_info_table["b"];
     let mut members = told.in_sync_replicas.iter().map(|one| one.broker_id);
     let other = members.find(|id| Some(*id) != told.master_broker_id);
-    let elect = ElectMaster {
-        cluster_name: "c".into(),
-        broker_name: "b".into(),
-        broker_id: other.unwrap(),
-        designate_elect: true,
-        invoke_time: 0,
-        expected_master_epoch: Some(told.master_epoch),
-        acknowledge_data_loss: None,
-    };
-    let elect = Command::request(code::CONTROLLER_ELECT_MASTER).with_header(&elect);
+    let elect = Group::switchover(other.unwrap(), Some(told.master_epoch));
     group.control(elect).await;
     let moved = async || Some(group.master().await).filter(|now| *now != first);
     eventually("another broker leads", moved).await

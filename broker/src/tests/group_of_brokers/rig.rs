@@ -11,6 +11,7 @@ use rmq_controller::{Controller, ControllerOptions, Peer};
 use rmq_net::{Client, ClientOptions, IoThreads, ReservedPort};
 use rmq_protocol::{
     body::HaRuntimeInfo,
+    header::ElectMaster,
     remoting::{Command, request_code as code},
 };
 use rmq_store::FaultHook;
@@ -254,6 +255,22 @@ impl Group {
         answer.await.ok()
     }
 
+    /// The request to move the master to a member that has every acknowledged message.
+    pub(super) fn switchover(broker_id: i64, expected_master_epoch: Option<i32>) -> Command {
+        Command::request(code::CONTROLLER_ELECT_MASTER).with_header(&ElectMaster {
+            expected_master_epoch,
+            ..election_of(broker_id)
+        })
+    }
+
+    /// The request to elect a member whatever that loses.
+    pub(super) fn forced_election(broker_id: i64) -> Command {
+        Command::request(code::CONTROLLER_ELECT_MASTER).with_header(&ElectMaster {
+            acknowledge_data_loss: Some(true),
+            ..election_of(broker_id)
+        })
+    }
+
     /// Ends everything in order.
     pub(super) async fn stop(mut self) {
         for broker in &mut self.brokers {
@@ -262,5 +279,17 @@ impl Group {
         if let Some(controller) = self.controller.take() {
             controller.shutdown().await;
         }
+    }
+}
+
+fn election_of(broker_id: i64) -> ElectMaster<'static> {
+    ElectMaster {
+        cluster_name: "c".into(),
+        broker_name: "b".into(),
+        broker_id,
+        designate_elect: true,
+        invoke_time: 0,
+        expected_master_epoch: None,
+        acknowledge_data_loss: None,
     }
 }

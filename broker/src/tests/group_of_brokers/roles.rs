@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use rmq_protocol::{
     body::BrokerReplicasInfo,
     ha::{Hello, ReplicaFrame},
-    header::{ElectMaster, FENCE_WRITES, FenceWrites, QueryConsumerOffset},
+    header::{FENCE_WRITES, FenceWrites, QueryConsumerOffset},
     remoting::{Command, request_code as code},
 };
 use rmq_testing::{eventually, soon};
@@ -155,18 +155,7 @@ async fn a_designated_replica_takes_over_and_nothing_is_lost() {
     let members = before.in_sync_replicas.iter().map(|one| one.broker_id);
     let others = members.filter(|id| Some(*id) != before.master_broker_id);
     let wanted = others.max().unwrap();
-    let elect = ElectMaster {
-        cluster_name: "c".into(),
-        broker_name: "b".into(),
-        broker_id: wanted,
-        designate_elect: true,
-        invoke_time: 0,
-        expected_master_epoch: Some(1),
-        acknowledge_data_loss: None,
-    };
-    group
-        .control(Command::request(code::CONTROLLER_ELECT_MASTER).with_header(&elect))
-        .await;
+    group.control(Group::switchover(wanted, Some(1))).await;
     group.send_all("T", 50..60).await;
     assert_eq!(decided().await.master_broker_id, Some(wanted));
     let now = group.master().await;

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rmq_protocol::{
     body::{ConsumerOffsets, QueueDelivery, TopicConfigWrapper},
-    header::{ElectMaster, FENCE_WRITES, FenceWrites, GET_DELIVERY},
+    header::{FENCE_WRITES, FenceWrites, GET_DELIVERY},
     message::Record,
     remoting::{Command, request_code as code},
 };
@@ -185,15 +185,7 @@ async fn a_group_that_had_read_what_a_failover_lost_skips_none_of_the_new_messag
     group.send_all("T", 5..10).await;
     group.brokers[0].kill();
     group.brokers[1].start_again().await;
-    let elect = Command::request(code::CONTROLLER_ELECT_MASTER).with_header(&ElectMaster {
-        cluster_name: "c".into(),
-        broker_name: "b".into(),
-        broker_id: 2,
-        designate_elect: true,
-        invoke_time: 0,
-        expected_master_epoch: None,
-        acknowledge_data_loss: Some(true),
-    });
+    let elect = Group::forced_election(2);
     let elected = async || {
         group.ask_controller(elect.clone()).await?;
         group.status(1).await?.master.then_some(())

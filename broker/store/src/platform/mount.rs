@@ -29,7 +29,8 @@ pub(crate) fn id(folder: &Path) -> Option<String> {
 #[cfg(target_os = "linux")]
 fn of_superblock(folder: &Path) -> Option<String> {
     let device = fs::metadata(folder).ok()?.dev();
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let major = rustix::fs::major(device);
+    let minor = rustix::fs::minor(device);
     let link = fs::read_link(format!("/sys/dev/block/{major}:{minor}")).ok()?;
     let name = link.file_name()?;
     ["ext4", "xfs"].into_iter().find_map(|kind| {

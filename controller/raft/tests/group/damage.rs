@@ -17,10 +17,8 @@ const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 fn content(file: &Path) -> Vec<Vec<u8>> {
     let db = redb::Database::open(file).unwrap();
     let read = db.begin_read().unwrap();
-    let (log, meta) = (
-        read.open_table(LOG).unwrap(),
-        read.open_table(META).unwrap(),
-    );
+    let log = read.open_table(LOG).unwrap();
+    let meta = read.open_table(META).unwrap();
     let entries = log.iter().unwrap().map(|it| it.unwrap().1.value().to_vec());
     let keys = meta
         .iter()

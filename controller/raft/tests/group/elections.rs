@@ -138,13 +138,15 @@ async fn peers_that_do_not_know_the_question_before_an_election_consent_to_it() 
 async fn a_controller_whose_peers_are_silent_asks_them_and_never_stands() {
     let mut rig = Rig::new(3);
     let leader = settle(&mut rig).await;
-    let (asking, silent) = ((leader + 1) % 3, (leader + 2) % 3);
+    let asking = (leader + 1) % 3;
+    let silent = (leader + 2) % 3;
     for id in [asking, silent] {
         rig.faults[id].unreachable.store(true, Ordering::Relaxed);
     }
     rig.stop(leader).await;
     let requests = |code| rig.faults[silent].requests(code);
-    let (votes, questions) = (requests(RAFT_VOTE), requests(RAFT_PRE_VOTE));
+    let votes = requests(RAFT_VOTE);
+    let questions = requests(RAFT_PRE_VOTE);
     eventually("it has tried three times", async || {
         requests(RAFT_PRE_VOTE) + requests(RAFT_VOTE) >= votes + questions + 3
     })

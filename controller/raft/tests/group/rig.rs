@@ -32,7 +32,8 @@ struct Serve {
 impl Service for Serve {
     fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
         for request in requests {
-            let (code, opaque) = (request.header.code, request.header.opaque);
+            let code = request.header.code;
+            let opaque = request.header.opaque;
             if !self.faults.receives(code) {
                 continue;
             }

@@ -178,8 +178,10 @@ impl Controllers {
     pub async fn leader(&self) -> Result<String, ControllerError> {
         let ask = |addr| self.admin.controller_belief(addr);
         let mut round = self.admin.asker().at_once(self.addresses(), ask);
-        let (mut claimant, mut named) = (None, None);
-        let (mut sights, mut causes) = (Vec::new(), Vec::new());
+        let mut claimant = None;
+        let mut named = None;
+        let mut sights = Vec::new();
+        let mut causes = Vec::new();
         while let Some((addr, outcome)) = round.next().await {
             let belief = match outcome {
                 Ok(belief) => belief,

@@ -153,7 +153,8 @@ impl Quorum {
     /// The trouble as a clause; empty without one.
     #[must_use]
     pub fn cause(&self) -> String {
-        let (responding, size) = (self.responding, self.size);
+        let responding = self.responding;
+        let size = self.size;
         let rivals = self.rivals.join(", ");
         match (self.trouble, &self.leader) {
             (None, _) => String::new(),

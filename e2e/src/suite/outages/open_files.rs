@@ -30,7 +30,8 @@ pub(super) fn play() -> anyhow::Result<String> {
     let runtime = tokio::runtime::Runtime::new()?;
     let _entered = runtime.enter();
     let client = AdminClient::new(&[cluster.name_servers()], AdminOptions::default());
-    let (topic, anywhere) = (TopicName::parse("orders")?, SendTo::default());
+    let topic = TopicName::parse("orders")?;
+    let anywhere = SendTo::default();
     let mut sender = runtime.block_on(client.sender(&topic, &anywhere))?;
     let message = Outgoing {
         body: "x".into(),
@@ -46,7 +47,8 @@ pub(super) fn play() -> anyhow::Result<String> {
     let report = cluster.report().clone();
     let master = report.brokers.iter().find(|it| it.id == 0);
     let master = master.context("no master")?;
-    let (name_server, controller) = (&report.name_servers[0], &report.controllers[0]);
+    let name_server = &report.name_servers[0];
+    let controller = &report.controllers[0];
     let proxy = report.proxies.first().context("no proxy")?;
     let servers = [
         (&master.address, master.metrics.as_ref()),

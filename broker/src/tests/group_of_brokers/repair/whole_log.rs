@@ -11,7 +11,7 @@ use std::{
 
 use rmq_protocol::{
     body::{BrokerReplicasInfo, LogTrust, SavedTails},
-    header::{ElectMaster, LIST_SAVED_TAILS},
+    header::LIST_SAVED_TAILS,
     remoting::{Command, request_code as code, response_code},
 };
 use rmq_store::{DiskAction, FaultHook};
@@ -95,16 +95,7 @@ async fn long_pair() -> (Group, [Arc<Volume>; 2]) {
 
 /// Elects a broker id whatever that loses, as soon as the controllers know that it runs.
 pub(in crate::tests) async fn force(group: &Group, broker_id: i64) {
-    let elect = ElectMaster {
-        cluster_name: "c".into(),
-        broker_name: "b".into(),
-        broker_id,
-        designate_elect: true,
-        invoke_time: 0,
-        expected_master_epoch: None,
-        acknowledge_data_loss: Some(true),
-    };
-    let elect = Command::request(code::CONTROLLER_ELECT_MASTER).with_header(&elect);
+    let elect = Group::forced_election(broker_id);
     let elected = async || {
         let answer = group.ask_controller(elect.clone()).await?;
         (answer.code == response_code::SUCCESS).then_some(())

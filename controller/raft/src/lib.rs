@@ -18,6 +18,7 @@
 mod disk;
 mod election;
 mod handover;
+mod joining;
 mod log;
 mod machine;
 mod members;

@@ -5,7 +5,7 @@
 //! state. That is still a belief: [`Node::confirm`] is proof.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     path::PathBuf,
     sync::{
         Arc, OnceLock,
@@ -15,20 +15,17 @@ use std::{
 };
 
 use openraft::{
-    BasicNode, Config, ServerState, SnapshotPolicy, StorageIOError,
+    Config, ServerState, SnapshotPolicy, StorageIOError,
     error::{ClientWriteError, Fatal, RaftError},
 };
 use parking_lot::Mutex;
 use rmq_controller_fsm::{Command, Outcome, State};
 use rmq_net::Client;
 use serde::{Deserialize, Serialize};
-use tokio::{
-    sync::{Notify, Semaphore, watch},
-    task::JoinSet,
-};
+use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::{
-    disk::{Disk, DiskError, OWNER, STANDING, encode},
+    disk::{Disk, DiskError, OWNER, STANDING},
     election::Election,
     log::{Log, on_disk},
     machine::{Machine, SharedState},
@@ -36,10 +33,10 @@ use crate::{
     network::Network,
     office::draw,
     rounds::{NotConfirmed, Rounds},
-    standing::{Rights, asked, begin, is_first},
+    standing::Rights,
     types::{NodeId, Raft, Vote},
     volume::WriteHook,
-    wire::{Known, SNAPSHOT_PART_BYTES, Standing},
+    wire::{Known, SNAPSHOT_PART_BYTES},
 };
 
 /// Proposals under way.
@@ -188,7 +185,7 @@ pub struct Node {
     network: Network,
     raft: OnceLock<Raft>,
     /// None until a controller with an empty volume has heard its peers.
-    rights: Mutex<Option<Rights>>,
+    pub(crate) rights: Mutex<Option<Rights>>,
     /// It has given up leadership and is about to stop.
     resigned: AtomicBool,
     pub(crate) election: Mutex<Election>,
@@ -276,30 +273,19 @@ impl Node {
         let raft = Raft::new(self.options.id, config, self.network.clone(), log, machine).await;
         let raft = raft.map_err(|error| StartError::Fatal(error.to_string()))?;
         if founds {
-            self.await_votes().await;
-            let members: BTreeMap<NodeId, BasicNode> = self
-                .options
-                .peers
-                .iter()
-                .map(|(id, address)| (*id, BasicNode::new(address.clone())))
-                .collect();
-            // An error says that it was done before.
-            if let Err(error) = raft.initialize(members).await {
-                tracing::debug!(%error, "the Raft group is already initialized");
-            }
-            // openraft stands for election as it founds the group.
-            self.election.lock().stand(Instant::now(), draw());
+            self.found(&raft).await;
         }
         let raft = self.raft.get_or_init(|| raft);
         tokio::select! {
             result = Box::pin(self.follow(raft)) => result,
+            Err(error) = Box::pin(self.review_target(raft)) => Err(error),
             () = Box::pin(self.hold_rounds(raft)) => Ok(()),
             () = Box::pin(self.take_part(raft)) => Ok(()),
         }
     }
 
     /// Writes on another thread, so that a volume that hangs does not keep this one from responding.
-    async fn store(
+    pub(crate) async fn store(
         &self,
         write: impl FnOnce(&Disk) -> Result<(), DiskError> + Send + 'static,
     ) -> Result<(), StartError> {
@@ -340,69 +326,6 @@ impl Node {
         }
     }
 
-    /// Finds out what this controller may do, and returns whether it founds the group.
-    async fn join(&self) -> Result<bool, StartError> {
-        if self.rights().is_some() {
-            // A founder that ended before it wrote the list of members does it now.
-            let is_empty = self.disk.last_log_id().is_none() && self.disk.vote().is_none();
-            return Ok(is_empty && self.votes() && self.is_first());
-        }
-        let standings = self.hear().await;
-        let beginning = begin(standings.values(), self.is_first());
-        let rights = beginning.rights;
-        self.store(move |disk| match beginning.vote {
-            Some(vote) => disk.put_vote(vote, vec![(STANDING, encode(STANDING, &rights)?)]),
-            None => disk.put(STANDING, &rights),
-        })
-        .await?;
-        *self.rights.lock() = Some(rights);
-        if let Rights::Following(target) = rights {
-            tracing::warn!(
-                %target,
-                "this controller's volume is empty; until it has copied the log up to the target \
-                 entry, it votes only for a controller that has that entry"
-            );
-        }
-        Ok(beginning.founds)
-    }
-
-    fn is_first(&self) -> bool {
-        is_first(self.options.id, self.options.peers.keys())
-    }
-
-    /// How far the other controllers are, once enough of them have said it (`standing`).
-    async fn hear(&self) -> BTreeMap<NodeId, Standing> {
-        let mut calls = JoinSet::new();
-        let (mut heard, mut called) = (BTreeMap::new(), BTreeSet::new());
-        loop {
-            let asked = asked(self.options.id, &self.options.peers, &heard);
-            if asked.missing == 0 {
-                return heard;
-            }
-            for (peer, address) in asked.peers {
-                if called.insert(peer) {
-                    // One that has entries knows the members a moment after its start.
-                    let wanted = |peer: &Standing| peer.last.is_none() || peer.known.is_some();
-                    calls.spawn(self.network.clone().ask(peer, address, wanted));
-                }
-            }
-            if let Some(Ok((peer, standing))) = calls.join_next().await {
-                heard.insert(peer, standing);
-            }
-        }
-    }
-
-    /// Waits until every other controller of a new group knows that it is new.
-    async fn await_votes(&self) {
-        let others = self.options.peers.iter();
-        let others = others.filter(|(peer, _)| **peer != self.options.id);
-        let asked = others.map(|(peer, address)| {
-            let network = self.network.clone();
-            network.ask(*peer, address.clone(), |peer| peer.votes)
-        });
-        asked.collect::<JoinSet<_>>().join_all().await;
-    }
-
     /// Keeps the leadership up to date, and gives a controller that has caught up its vote.
     async fn follow(&self, raft: &Raft) -> Result<(), StartError> {
         let mut metrics = raft.metrics();
@@ -419,8 +342,7 @@ impl Node {
             if let Some(Rights::Following(target)) = self.rights()
                 && now.last_applied >= Some(target)
             {
-                self.store(|disk| disk.put(STANDING, &Rights::Full)).await?;
-                *self.rights.lock() = Some(Rights::Full);
+                self.grant(Rights::Full).await?;
                 tracing::info!(
                     %target,
                     "this controller has caught up after losing its data and votes again"

@@ -13,6 +13,8 @@
 //!   for had given itself the same one: that is the vote it begins with.
 //! - Until then it votes as if it held that furthest entry. So a majority of emptied controllers
 //!   elects the survivor with the longest log; what only they held is rebuilt from the brokers.
+//! - The peer with that entry may lose its disk too. So while there is no leader it asks again, and waits
+//!   only for what is left.
 //!
 //! Who the peers are, those say that know: a list in a configuration may be an old one. A controller
 //! that the others do not count on, because it is new, has lost nothing: it waits for a majority of
@@ -132,6 +134,25 @@ pub(crate) fn begin<'a>(
     }
 }
 
+/// How a controller goes on that waits for `target` and whose own log ends at `own`; `None` if it goes on waiting.
+/// It is judged like one that lost its disk just now, except that it need not wait for what it has itself.
+pub(crate) fn begin_again<'a>(
+    target: LogId,
+    own: Option<LogId>,
+    mut peers: impl Iterator<Item = &'a Standing> + Clone,
+    first: bool,
+) -> Option<Beginning> {
+    let mut beginning = begin(peers.clone(), first && own.is_none());
+    match beginning.rights {
+        Rights::Following(last) if own >= Some(last) => beginning.rights = Rights::Full,
+        Rights::Following(last) if last >= target => return None,
+        // Every peer must know that the group is new before it has an entry.
+        Rights::Full if beginning.founds && !peers.all(|peer| peer.votes) => return None,
+        Rights::Following(_) | Rights::Full => {}
+    }
+    Some(beginning)
+}
+
 /// Whether `id` is the first of the list.
 pub(crate) fn is_first<'a>(id: NodeId, mut peers: impl Iterator<Item = &'a NodeId>) -> bool {
     peers.all(|peer| *peer >= id)
@@ -245,5 +266,35 @@ mod tests {
         assert!(!found.rights.may_vote_for(peers[1].last));
         assert!(!found.rights.may_vote_for(None));
         assert!(!found.founds);
+    }
+
+    #[test]
+    fn a_controller_waits_only_for_entries_that_a_peer_still_has() {
+        let entry = |index| LogId::new(CommittedLeaderId::new(3, 1), index);
+        let rights = |own: Option<u64>, theirs: Option<u64>| {
+            let peers = [peer(None, theirs.map(|index| (3, index))), peer(None, None)];
+            let found = begin_again(entry(70), own.map(entry), peers.iter(), false);
+            found.map(|it| it.rights)
+        };
+        assert_eq!(rights(None, Some(70)), None);
+        assert_eq!(rights(Some(70), Some(80)), None);
+        assert_eq!(rights(None, Some(60)), Some(Rights::Following(entry(60))));
+        assert_eq!(rights(Some(60), Some(60)), Some(Rights::Full));
+        assert_eq!(rights(Some(60), None), Some(Rights::Full));
+    }
+
+    #[test]
+    fn a_group_is_founded_again_only_when_nobody_has_an_entry_or_waits_for_one() {
+        let target = LogId::new(CommittedLeaderId::new(3, 1), 70);
+        let founds = |own, votes| {
+            let peers = [Standing {
+                votes,
+                ..peer(None, None)
+            }];
+            begin_again(target, own, peers.iter(), true).map(|it| it.founds)
+        };
+        assert_eq!(founds(None, true), Some(true));
+        assert_eq!(founds(None, false), None);
+        assert_eq!(founds(Some(target), true), Some(false));
     }
 }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use parking_lot::{Condvar, Mutex};
-use rmq_raft::WriteHook;
+use rmq_raft::{RAFT_STANDING, WriteHook};
 
 /// The faults of one controller. They outlast its restarts.
 #[derive(Default)]
@@ -21,6 +21,8 @@ pub(crate) struct Faults {
     changed: Condvar,
     /// It calls its peers, and their requests get lost.
     pub(crate) unreachable: AtomicBool,
+    /// It says how far it is, and every other request to it gets lost.
+    pub(crate) only_reports: AtomicBool,
     /// It does not know the question before an election, like release 0.4.0.
     pub(crate) older: AtomicBool,
     /// The requests that reached it, by code.
@@ -52,7 +54,8 @@ impl Faults {
     /// Counts a request, and returns whether it arrives.
     pub(crate) fn receives(&self, code: i32) -> bool {
         *self.requests.lock().entry(code).or_default() += 1;
-        !self.unreachable.load(Ordering::Relaxed)
+        let is_ignored = self.only_reports.load(Ordering::Relaxed) && code != RAFT_STANDING;
+        !is_ignored && !self.unreachable.load(Ordering::Relaxed)
     }
 
     pub(crate) fn requests(&self, code: i32) -> usize {

@@ -1,7 +1,9 @@
 //! Compaction, and controllers that come back with an empty disk.
 
-use rmq_protocol::remoting::ExtFields;
-use rmq_raft::RAFT_VOTE;
+use std::sync::atomic::Ordering;
+
+use rmq_protocol::remoting::{Command, ExtFields};
+use rmq_raft::{Node, RAFT_STANDING, RAFT_VOTE};
 use rmq_testing::eventually;
 
 use crate::rig::{Rig, apply_id, next_id};
@@ -108,6 +110,54 @@ async fn a_majority_with_empty_disks_elects_the_survivor_and_copies_its_state() 
         for id in lost() {
             eventually("it votes again", async || rig.node(id).votes()).await;
             assert_eq!(next_id(rig.node(id), "a"), 4);
+        }
+    }
+}
+
+/// Whether a controller with an empty disk has heard its peers, and taken their vote for its own.
+async fn has_heard_peers(node: &Node) -> bool {
+    let request = Command::request(RAFT_STANDING)
+        .with_ext("raftGroup", "controllers")
+        .with_ext("raftTo", node.options().id.to_string());
+    let standing = node.serve(RAFT_STANDING, &request.ext, b"").await.unwrap();
+    let standing: serde_json::Value = serde_json::from_slice(&standing).unwrap();
+    standing["vote"].is_object()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn controllers_that_are_emptied_in_turn_stop_waiting_for_the_log_that_the_last_one_had() {
+    // Only the first of the list founds a group, so it matters whether that one is emptied last.
+    for last in [2, 0] {
+        let mut rig = Rig::new(3);
+        rig.start_all();
+        many_ids(&rig, 1..=3).await;
+        rig.same_state(last, rig.leader().await).await;
+        let early = [(last + 1) % 3, (last + 2) % 3];
+        for id in early {
+            rig.stop(id).await;
+            rig.empty_disk(id);
+            rig.faults[id].only_reports.store(true, Ordering::Relaxed);
+        }
+        for id in early {
+            rig.start(id);
+        }
+        for id in early {
+            let has_heard = async || has_heard_peers(rig.node(id)).await;
+            eventually("it waits for the log", has_heard).await;
+        }
+
+        rig.stop(last).await;
+        rig.empty_disk(last);
+        for id in early {
+            rig.faults[id].only_reports.store(false, Ordering::Relaxed);
+        }
+        rig.start(last);
+
+        rig.propose(apply_id("b", 1)).await;
+        for id in 0..3 {
+            let works = async || rig.node(id).votes() && next_id(rig.node(id), "b") == 2;
+            eventually("it votes and has the new state", works).await;
+            assert_eq!(next_id(rig.node(id), "a"), 1);
         }
     }
 }

@@ -31,6 +31,7 @@ use crate::{
 pub(crate) struct Lead {
     pub(crate) leadership: Leadership,
     pub(crate) detector: Detector,
+    pub(crate) began: Moment,
 }
 
 pub(crate) struct Core {
@@ -119,8 +120,14 @@ impl Core {
     /// Tells the detector of a connection that its peer has closed.
     pub(crate) fn closed(&self, conn: &Connection) {
         if conn.ended_by_peer() {
-            let (now, id) = (self.now(), ConnectionId(conn.id().0));
-            self.closures.closed(now, id);
+            let now = self.now();
+            let id = ConnectionId(conn.id().0);
+            if let Some(group) = self.closures.closed(now, id)
+                && let Some(lead) = self.lead.lock().as_mut()
+            {
+                self.node
+                    .state(|state| self.closures.replay_unheard(now, state, &group, lead));
+            }
             let _ = self.leading(|detector, state| detector.closed(now, state, id));
             self.due.notify_one();
         }
@@ -145,6 +152,7 @@ impl Core {
             Lead {
                 leadership,
                 detector,
+                began: now,
             }
         });
         if let Some(Leadership { term }) = leadership {

@@ -119,7 +119,7 @@ pub(crate) fn restart_safety(core: &Core) -> Result<String, String> {
     verdict(voters.len(), sound, leader.is_some())
 }
 
-fn voters(core: &Core) -> BTreeSet<u64> {
+pub(crate) fn voters(core: &Core) -> BTreeSet<u64> {
     let members = core.node.members().into_iter();
     let voters = members.filter(|(_, member)| member.votes);
     voters.map(|(id, _)| id).collect()

@@ -74,6 +74,8 @@ pub struct Figures {
     pub leads: bool,
     /// Whether it votes: not after the loss of its disk, until it has caught up.
     pub votes: bool,
+    /// The controllers whose majority decides. One that is being added does not count yet.
+    pub voters: usize,
     /// Groups that are known.
     pub groups: usize,
     /// Groups without a master.
@@ -263,6 +265,7 @@ impl Probe {
         Figures {
             leads: node.leadership().is_some(),
             votes: node.votes(),
+            voters: peers::voters(&self.core).len(),
             groups: node.state(|state| state.groups().count()),
             groups_waiting: node.state(|state| {
                 let groups = state.groups();

@@ -57,6 +57,8 @@ async fn a_leader_without_a_majority_says_so_and_keeps_the_master_when_one_retur
     }
     let reason = assert_denies_leading(&rig, leader).await;
     assert!(reason.contains("no known leader"), "{reason}");
+    let survivor = rig.controllers[leader].as_ref().unwrap();
+    assert_eq!(survivor.probe().figures().voters, 3);
     rig.start_again((leader + 1) % 3).await;
     master.beat_until(&rig, true).await;
     assert_eq!(master_epoch(&rig).await, Some(1));
@@ -117,10 +119,9 @@ async fn a_single_controller_that_was_paused_keeps_the_master() {
     assert_eq!(master_epoch(&rig).await, Some(1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_knows_that_the_master_closed_its_connection_before() {
-    // Silence alone would outlast the test.
-    let mut rig = Rig::start(3, &[("masterDetectMillis", "120000")]);
+/// Controllers that have all heard the master, and would miss its silence only after the test.
+async fn patient_controllers() -> (Rig, FakeBroker, FakeBroker) {
+    let rig = Rig::start(3, &[("masterDetectMillis", "120000")]);
     let (master, replica) = pair(&rig).await;
     let first = rig.leader().await;
     let applied = |id: usize| {
@@ -132,7 +133,27 @@ async fn a_new_leader_knows_that_the_master_closed_its_connection_before() {
     })
     .await;
     beat_at(&rig, &master, &[0, 1, 2]).await;
+    (rig, master, replica)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_knows_that_the_master_closed_its_connection_before() {
+    let (mut rig, master, replica) = patient_controllers().await;
+    let first = rig.leader().await;
     rig.controllers[first].take().unwrap().shutdown().await;
+    drop(master);
+    replica.beat_until(&rig, true).await;
+    assert_eq!(master_epoch(&rig).await, Some(2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_checks_a_master_that_closes_its_connection_before_its_next_heartbeat() {
+    let (mut rig, master, replica) = patient_controllers().await;
+    let first = rig.leader().await;
+    rig.controllers[first].take().unwrap().shutdown().await;
+    let second = rig.address(rig.leader().await);
+    let is_served = async || replica.beat(&second, 0).await;
+    assert!(!eventually("the new leader serves brokers", is_served).await);
     drop(master);
     replica.beat_until(&rig, true).await;
     assert_eq!(master_epoch(&rig).await, Some(2));

@@ -140,6 +140,11 @@ impl HealthSource for Health {
             figures.votes,
         );
         page.gauge(
+            "rocketmq_controller_voters",
+            "Number of controllers in the quorum, without those that are still being added.",
+            figures.voters,
+        );
+        page.gauge(
             "rocketmq_controller_broker_groups",
             "Number of known broker groups.",
             figures.groups,

@@ -14,7 +14,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use rmq_protocol::{
     body::{BrokerReplicasInfo, ReplicasInfo},
-    header::{CleanControllerBrokerData, GetControllerMetadataResponse, TERM_FIELD},
+    header::{CleanControllerBrokerData, GetControllerMetadataResponse, TERM_FIELD, VOTES_FIELD},
     remoting::{Command, request_code, response_code},
 };
 use rmq_types::BrokerName;
@@ -62,6 +62,8 @@ pub struct ControllerBelief {
     pub peers: Vec<(String, String)>,
     /// The term in which it leads; none from others and from a Java controller.
     pub term: Option<i64>,
+    /// It started with an empty volume, and has not caught up yet. Java's controllers do not report that.
+    pub is_empty: bool,
 }
 
 /// A question to the controllers that failed.
@@ -129,6 +131,7 @@ impl AdminClient {
                 .ext
                 .get(TERM_FIELD)
                 .and_then(|term| term.parse().ok()),
+            is_empty: answer.ext.get(VOTES_FIELD) == Some("false"),
         })
     }
 }

@@ -59,7 +59,12 @@ fn of_sights(sights: &[ControllerSight], evidence: QuorumEvidence) -> Quorum {
         stance: stance(asked.belief, &counted),
     };
     let reports: Vec<_> = counted.iter().map(report).collect();
-    Quorum::judge(&reports, size, evidence)
+    let waits = |belief: &ControllerBelief| belief.is_empty && belief.leader.is_none();
+    let empty = counted.iter().filter(|it| it.belief.is_some_and(waits));
+    Quorum {
+        empty: empty.map(|it| it.addr.to_owned()).collect(),
+        ..Quorum::judge(&reports, size, evidence)
+    }
 }
 
 /// A follower does not say who it is, so the caller's addresses and the controllers' own may be two spellings of

@@ -71,6 +71,8 @@ pub struct Quorum {
     /// The controllers that respond and do not follow the leader, if there is one.
     pub dissenting: Vec<String>,
     silent: Vec<String>,
+    /// The controllers that know no leader and started with an empty volume, as far as the caller knows.
+    empty: Vec<String>,
     responding: usize,
 }
 
@@ -104,6 +106,7 @@ impl Quorum {
             dissenting,
             responding: reports.len() - silent.len(),
             silent,
+            empty: Vec::new(),
         };
         quorum.trouble = quorum.find_trouble(evidence);
         quorum
@@ -214,6 +217,7 @@ impl Quorum {
                 names.join(", ")
             )
         };
+        let waiting = self.waiting();
         let mut steps = Vec::new();
         match self.trouble {
             None => return String::new(),
@@ -222,7 +226,7 @@ impl Quorum {
                 return "check the network between here and the controllers".to_owned();
             }
             Some(QuorumTrouble::NoSpare) => return "run three controllers".to_owned(),
-            Some(QuorumTrouble::NoLeader) => steps.push(
+            Some(QuorumTrouble::NoLeader) if waiting.is_empty() => steps.push(
                 "if this outlasts an election, check their logs, their volumes for slow flushes, and the \
                  links between them"
                     .to_owned(),
@@ -232,13 +236,37 @@ impl Quorum {
             ),
             Some(_) => {}
         }
-        if !self.dissenting.is_empty() {
-            steps.push(inspect(&self.dissenting));
+        let mut dissenting = self.dissenting.clone();
+        dissenting.retain(|name| !waiting.contains(name));
+        if !dissenting.is_empty() {
+            steps.push(inspect(&dissenting));
+        }
+        if !waiting.is_empty() {
+            steps.push(format!(
+                "{} started with an empty volume, and must first hear from every other controller",
+                waiting.join(", ")
+            ));
         }
         if self.responding < self.size {
             steps.push(reach(&self.silent));
         }
+        if !waiting.is_empty() && self.is_lost() {
+            steps.push(
+                "if one is gone for good, start all controllers with empty volumes, and they rebuild their \
+                 state from the brokers"
+                    .to_owned(),
+            );
+        }
         steps.join("; ")
+    }
+
+    /// The controllers that take no part until the silent ones respond.
+    fn waiting(&self) -> &[String] {
+        if self.responding < self.size {
+            &self.empty
+        } else {
+            &[]
+        }
     }
 
     /// The trouble and what to do about it.

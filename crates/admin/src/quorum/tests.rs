@@ -6,7 +6,8 @@ use super::*;
 use crate::{AskError, ControllerBelief, ControllerSight, GroupSight, Survey};
 
 /// The responses at `host:0`, `host:1` and so on. A digit is the controller that one takes for the leader, `?`
-/// stands for none, and `-` for silence. The controllers know each other as `c:0`, `c:1` and so on.
+/// stands for none, `e` for none and an empty volume, and `-` for silence.
+/// The controllers know each other as `c:0`, `c:1` and so on.
 fn sights(host: &str, said: &str) -> Vec<ControllerSight> {
     let peer = |n: usize| (format!("n{n}"), format!("c:{n}"));
     let sight = |(own, said): (usize, char)| {
@@ -14,6 +15,7 @@ fn sights(host: &str, said: &str) -> Vec<ControllerSight> {
         let belief = ControllerBelief {
             leads: leader == Some(own),
             leader: leader.map(peer),
+            is_empty: said == 'e',
             ..ControllerBelief::default()
         };
         let broker = String::new();
@@ -73,6 +75,10 @@ fn the_advice_fits_the_cause() {
         ("00?", "if one more fails: check c:2 for", "start"),
         ("0000-", "4 of 5 controllers agree", "one more"),
         ("000--", "if one more fails: start c:3, c:4", "hung"),
+        ("?e-", "c:1 started with an empty volume", "flushes"),
+        ("?e-", "gone for good, start all controllers", "hung"),
+        ("000e-", "every other controller; start c:4", "for good"),
+        ("?ee", "slow flushes", "empty"),
         ("0", "run three controllers", "start"),
     ] {
         let text = judged(said).explain().unwrap();

@@ -220,6 +220,7 @@ mod tests {
             leader: Some(peer("n0", "a:1")),
             peers: vec![peer("n0", "a:1"), peer("n1", "b:1")],
             term: Some(3),
+            is_empty: false,
         };
         let dead = AskError::NoMaster {
             broker: "x".to_owned(),

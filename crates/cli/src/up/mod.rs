@@ -39,9 +39,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// The archive is checked, and the groups are asked why a process is not ready, after this much quiet, with a time limit.
+/// The archive is checked, and the groups are asked why a process is not ready, after this much quiet.
 const ASK_AFTER: Duration = Duration::from_secs(5);
-const ASK_MAX: Duration = Duration::from_secs(2);
+/// A frozen process lets several questions in a row time out, and then the notes matter most.
+const ASK_MAX: Duration = Duration::from_secs(12);
 
 /// `rocketmq up`
 #[derive(Debug, clap::Args)]

@@ -117,7 +117,8 @@ pub(super) async fn run(shared: &Arc<Shared>, replication: &Replication) {
             reminded = Instant::now();
             tracing::error!(
                 "this master's log lacks unexpired files at its start, and consumers that need \
-                 them wait: start all members of the group, or set skipDamagedRecords=true"
+                 them wait: start all members of the group, remove those that are gone for good with \
+                 `rocketmq admin controller forget`, or set skipDamagedRecords=true"
             );
         }
         rmq_net::next_tick(retry.pause()).await;

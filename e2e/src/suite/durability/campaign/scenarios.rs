@@ -86,6 +86,14 @@ pub(super) fn empty_newcomer(rig: &Rig, names: &[String]) -> anyhow::Result<()> 
     until_done(LIMIT, "controllers that forget the newcomer", || {
         let forget = group.controllers.forget(&group.name, &ids);
         Ok(group.runtime.block_on(forget)?)
+    })?;
+    // Controllers that lose their volumes in the next round rebuild the list of members from the brokers' own.
+    until_done(LIMIT, "members that forget the newcomer", || {
+        for name in names {
+            let record = std::fs::read_to_string(rig.data(name).join("membership.json"))?;
+            anyhow::ensure!(!record.contains(&address), "{name} remembers it: {record}");
+        }
+        Ok(())
     })
 }
 

@@ -59,10 +59,13 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 47] = [
     ),
     (
         "RocketMQNoControllerLeads",
-        // The value is the number of controllers that respond.
+        // The value is the number of controllers that respond. The leader knows how many of them vote, which is
+        // fewer than the manifest's while some are being added. A leader of 0.4.0 does not say.
         While(
             "(count(rocketmq_controller_leads{SELF}) or 0 * count(up{SELF,pod=~\".+-controller-[0-9]+\"})) \
-             unless (max(rocketmq_controller_leads{SELF}) == 1 and AGREEING >= MAJORITY)",
+             unless (max(rocketmq_controller_leads{SELF}) == 1 and AGREEING * 2 > \
+             (max(rocketmq_controller_voters{SELF} and on (pod) rocketmq_controller_leads{SELF} == 1) \
+             or vector(CONTROLLERS)))",
         ),
         "1m",
         "critical",

@@ -54,6 +54,12 @@ RocketMQNoControllerLeads:
     up{$controller}: 1x4 0x4
   quiet: [5]
   fires: [6]
+- name: a single controller waits for two that are being added, and then they vote and are lost
+  series:
+    rocketmq_controller_leads{$controller}: 1x9
+    rocketmq_controller_voters{$controller}: 1x4 3x4
+  quiet: [4, 5]
+  fires: [6]
 - name: only a broker is down
   series:
     up{$master}: "0x9"

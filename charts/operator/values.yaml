@@ -45,6 +45,7 @@ rbac:
   readStorageClasses: true
   # Whether the operator may read Nodes and PersistentVolumes, to move masters off a node before it is
   # drained and to replace members on lost nodes. Without this, a master hands over when it is evicted.
+  # It also covers the PriorityClasses and RuntimeClasses that pods name.
   readNodes: true
   # Whether the operator may also patch PersistentVolumes, to keep the old volume of a broker that has
   # moved. It needs `rbac.readNodes`. Without it, a move needs `brokers.storage.retainPolicy: Delete`.

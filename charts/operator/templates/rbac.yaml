@@ -83,6 +83,13 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [get{{ if dig "retainVolumes" true .Values.rbac }}, patch{{ end }}]
+# Whether a pod could start again before it is restarted.
+- apiGroups: [scheduling.k8s.io]
+  resources: [priorityclasses]
+  verbs: [get]
+- apiGroups: [node.k8s.io]
+  resources: [runtimeclasses]
+  verbs: [get]
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

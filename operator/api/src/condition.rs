@@ -158,6 +158,8 @@ words! {
         OOMKilled,
         /// Degraded: Kubernetes does not make a pod: a quota, or a rule of the namespace.
         PodRefused,
+        /// Degraded: an object other than a Secret is missing, and pods cannot start without it.
+        ObjectMissing,
         /// Degraded: no node can take a pod.
         Unschedulable,
         /// Degraded: an image cannot be had.
@@ -450,6 +452,8 @@ const DEGRADED: &[R] = &[
     R::PodCrashLoop,
     R::OOMKilled,
     R::PodRefused,
+    R::SecretUnavailable,
+    R::ObjectMissing,
     R::Unschedulable,
     R::ImagePullFailed,
     R::ContainerConfigError,

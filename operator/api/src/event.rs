@@ -76,6 +76,8 @@ words! {
         Deleted,
         /// A master does not answer.
         MasterLost,
+        /// A group refuses sends although its master responds.
+        GroupNotWritable,
         /// Another member is made master on purpose, and why.
         SwitchingOver,
         /// The controllers forget a member that is gone.
@@ -112,6 +114,12 @@ words! {
         SecurityStageChanged,
         /// The servers' certificate or their trusted CAs changed.
         CertificatesChanged,
+        /// A Secret that is in use is gone, or lacks a key.
+        SecretLost,
+        /// Another object is gone, and pods cannot start without it.
+        ObjectMissing,
+        /// The servers get another CA because a Secret was lost.
+        CaReplaced,
         /// A user's Secret has a new password.
         PasswordRotated,
         /// Every group is in the archive, for the first time or again.
@@ -159,6 +167,10 @@ impl EventReason {
             | Self::WaitingTooLong
             | Self::DeletionBlocked
             | Self::MasterLost
+            | Self::GroupNotWritable
+            | Self::SecretLost
+            | Self::ObjectMissing
+            | Self::CaReplaced
             | Self::GroupWaiting
             | Self::MemberDiverged
             | Self::ForeignLog

@@ -175,6 +175,7 @@ impl<'a> Executor<'a> {
             Step::FencePod { .. } => self.fence(step).await,
             Step::LabelPod { .. } => self.label(step).await,
             Step::RestartPod { pod, uid, .. } => self.delete(Kind::Pod, pod, uid).await,
+            Step::RemovePod { pod, .. } => self.delete(Kind::Pod, &pod.name, &pod.uid).await,
             Step::GrowVolume {
                 component,
                 claim,
@@ -199,10 +200,7 @@ impl<'a> Executor<'a> {
             Step::SetTemporary { group, phase } => self.set_temporary(*group, *phase).await,
             Step::MarkVolume { claim, mark, .. } => self.mark_volume(claim, *mark).await,
             Step::MarkDrained { group } => self.mark_drained(*group).await,
-            Step::StopGroup { group, uid } => {
-                let name = handle.build().names().group(*group);
-                self.delete(Kind::StatefulSet, &name, uid).await
-            }
+            Step::StopGroup { group, uid } => self.stop_group(*group, uid).await,
             Step::Unregister {
                 group,
                 broker_name,
@@ -349,7 +347,7 @@ impl<'a> Executor<'a> {
                 .write_status(&object, object.status.as_ref(), &status)
                 .await?;
         }
-        Box::pin(volumes::mark(self.handle, group, Contents::Undrained)).await?;
+        Box::pin(self.take_volumes_back(group)).await?;
         self.permit(group, ordinal, READ_WRITE).await
     }
 

@@ -110,6 +110,7 @@ impl Execution {
             .insert(key(handle.cluster), errors)
             .unwrap_or_default();
         self.failed_changes()
+            .filter(|failure| !failure.is_overtaken(handle))
             .filter_map(|failure| failure.as_wait(&before))
             .collect()
     }
@@ -139,6 +140,40 @@ impl Execution {
 }
 
 impl Failure {
+    /// Whether the pod that the step was meant for has begun to terminate, as in a drain of its node.
+    fn is_overtaken(&self, handle: ClusterHandle<'_>) -> bool {
+        let name = match &self.step {
+            Step::LabelPod { pod, .. } | Step::FencePod { pod, .. } => pod.clone(),
+            Step::PushBrokerConfig { group, ordinal, .. }
+            | Step::OpenGroup { group, ordinal }
+            | Step::CloseGroup { group, ordinal } => {
+                handle.build().names().broker_pod(*group, *ordinal)
+            }
+            _ => return false,
+        };
+        let stays = handle
+            .pod(&name)
+            .is_ok_and(|pod| pod.metadata.deletion_timestamp.is_none());
+        !stays
+    }
+
+    /// Whether somebody has said no to a change, rather than not responded or not finished in time.
+    fn is_rejection(&self) -> bool {
+        match &self.error {
+            StepError::Ask(error) => error.code().is_some(),
+            StepError::Controllers(_) => matches!(self.step, Step::PushControllerConfig { .. }),
+            StepError::Switchover(_)
+            | StepError::Users(_)
+            | StepError::NotThere(_)
+            | StepError::Refused(_) => false,
+            StepError::Reconcile(_)
+            | StepError::NotTaken { .. }
+            | StepError::Secret(_)
+            | StepError::Retain(..)
+            | StepError::Name(_) => true,
+        }
+    }
+
     /// What the status says of it. A transient error is left out unless the reconcile `before` had it too, or the status
     /// would change with every attempt.
     fn as_wait(&self, before: &BTreeSet<String>) -> Option<Wait> {
@@ -161,7 +196,11 @@ impl Failure {
         (!is_transient).then(|| Wait {
             component: self.step.component(),
             pod: None,
-            kind: WaitKind::Failed,
+            kind: if self.is_rejection() {
+                WaitKind::Failed
+            } else {
+                WaitKind::Incomplete
+            },
             reason: self.error.to_string(),
             deadline: None,
         })

@@ -9,7 +9,7 @@ use crate::live::secret::{SecretError, SecretUpdate};
 use crate::live::security::Secrets;
 use crate::live::servers::Servers;
 use kube::Resource as _;
-use rmq_operator_api::{EventReason, SecurityStage, SecurityStatus};
+use rmq_operator_api::{SecurityStage, SecurityStatus};
 
 impl Executor<'_> {
     /// Compares again, because neither a step nor the observed state may hold a key.
@@ -50,18 +50,13 @@ pub(crate) async fn write_secret(
     mut update: SecretUpdate<'_>,
 ) -> Result<(), SecretError> {
     let has_replaced = update.stored.put(&update.edited).await?;
-    if !has_replaced {
-        return Ok(());
-    }
-    if update.refreshes_pods {
+    if has_replaced && update.refreshes_pods {
         Servers::of(handle).refresh(&update.stored).await;
     }
-    if let Some(text) = &update.event {
+    if let Some((reason, text)) = &update.event {
         let cluster = handle.cluster.object_ref(&());
         let events = &handle.context.events;
-        events
-            .tell(&cluster, EventReason::CertificatesChanged, text)
-            .await;
+        events.tell(&cluster, *reason, text).await;
     }
     Ok(())
 }

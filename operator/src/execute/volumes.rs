@@ -7,7 +7,9 @@ use crate::build::{HTTP_PORT_NAME, Kind};
 use crate::live::addresses::named;
 use crate::live::kept_volumes::{Contents, claims};
 use crate::live::objects::ClusterHandle;
-use crate::model::{Component, DefaultClass, ObjectId, TemporaryPhase, VolumeMark, VolumeSeen};
+use crate::model::{
+    Component, DefaultClass, ObjectId, Storage, TemporaryPhase, VolumeMark, VolumeSeen,
+};
 use crate::observe::page;
 use crate::runtime::context::ReconcileError;
 use k8s_openapi::api::core::v1::PersistentVolume;
@@ -69,25 +71,64 @@ impl Executor<'_> {
 
     pub(super) async fn recreate_set(&self, component: Component, uid: &str) -> Done {
         let name = self.handle.set_name(component);
-        let prefix = format!("data-{name}-");
-        let kind = Kind::PersistentVolumeClaim;
-        let set = component.set(self.observed);
-        let all = self.observed.volumes();
-        let volumes: Vec<_> = all
-            .filter(|volume| volume.name.starts_with(&prefix))
-            .collect();
-        for volume in volumes {
-            if volume.default_class == DefaultClass::Unknown {
-                let why = format!("the StorageClass of volume {} cannot be read", volume.name);
-                return Err(StepError::NotThere(why));
-            }
-            let origin = set
-                .zip(self.desired.storage(component))
-                .map(|(set, wanted)| json!(volume.next_origin(set, wanted)).to_string());
-            self.annotate(kind, &volume.name, ANNOTATION_MADE_FOR, origin)
-                .await?;
+        for volume in self.volumes_of(&name) {
+            self.carry_origin_over(component, volume).await?;
         }
         self.delete_with(Kind::StatefulSet, &name, uid, PropagationPolicy::Orphan)
+            .await
+    }
+
+    /// Kept volumes record their claim template, because the manifest may have another when the group returns.
+    pub(super) async fn stop_group(&self, group: i32, uid: &str) -> Done {
+        let component = Component::Group(group);
+        let name = self.handle.set_name(component);
+        let set = component.set(self.observed);
+        if let Some(set) = set.filter(|_| !self.desired.scale_in.delete_volumes) {
+            for volume in self.volumes_of(&name) {
+                self.record_origin(volume, &volume.origin(set)).await?;
+            }
+        }
+        self.delete(Kind::StatefulSet, &name, uid).await
+    }
+
+    /// Marks the volumes of a group as undrained. Those that a removal has left get the origin that they would have had
+    /// if the group had stayed through the edits since.
+    pub(super) async fn take_volumes_back(&self, group: i32) -> Done {
+        let component = Component::Group(group);
+        for volume in self.volumes_of(&self.handle.set_name(component)) {
+            if volume.was_given_up && volume.made_for.is_some() {
+                self.carry_origin_over(component, volume).await?;
+            }
+        }
+        Ok(mark(self.handle, group, Contents::Undrained).await?)
+    }
+
+    fn volumes_of(&self, set: &str) -> Vec<&VolumeSeen> {
+        let prefix = format!("data-{set}-");
+        let all = self.observed.volumes();
+        all.filter(|it| it.name.starts_with(&prefix)).collect()
+    }
+
+    /// Records what a volume was made for, now that the manifest's claim template takes effect.
+    async fn carry_origin_over(&self, component: Component, volume: &VolumeSeen) -> Done {
+        if volume.default_class == DefaultClass::Unknown {
+            let why = format!("the StorageClass of volume {} cannot be read", volume.name);
+            return Err(StepError::NotThere(why));
+        }
+        let set = component.set(self.observed);
+        match set.zip(self.desired.storage(component)) {
+            Some((set, wanted)) => {
+                self.record_origin(volume, &volume.next_origin(set, wanted))
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn record_origin(&self, volume: &VolumeSeen, origin: &Storage) -> Done {
+        let kind = Kind::PersistentVolumeClaim;
+        let text = Some(json!(origin).to_string());
+        self.annotate(kind, &volume.name, ANNOTATION_MADE_FOR, text)
             .await
     }
 

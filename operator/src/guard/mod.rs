@@ -12,6 +12,7 @@ mod marks;
 mod members;
 mod metadata;
 mod moves;
+mod pod_ends;
 mod pods;
 
 pub(crate) use metadata::{Metadata, metadata};
@@ -54,6 +55,8 @@ pub enum Invariant {
     Paused,
     /// No server or client loses access that the manifest gives it.
     Access,
+    /// No pod is restarted that could not start again.
+    Start,
 }
 
 /// Why a step is not taken.
@@ -84,6 +87,7 @@ pub fn check(
     case.pause()?;
     case.manifest()?;
     case.disruption()?;
+    case.successor_starts()?;
     match step {
         Step::AddFinalizer
         | Step::ApplySecrets
@@ -123,6 +127,7 @@ pub fn check(
             ordinal,
             ..
         } => case.restart(*component, pod, uid, *ordinal),
+        Step::RemovePod { component, pod } => case.remove_pod(*component, pod),
         Step::RemoveController { ordinal } => case.remove_controller(*ordinal),
         Step::ShrinkControllers { replicas } => case.shrink_controllers(*replicas),
         Step::SwitchOver {

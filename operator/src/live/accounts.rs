@@ -22,9 +22,10 @@ pub(crate) async fn users_key_update(
     let mut files = secret.files();
     if !files.contains_key(USERS_KEY) {
         if is_in_use {
-            return Err(secret.unusable(format!(
-                "{USERS_KEY} is missing, and brokers have encrypted passwords with it: restore it"
-            )));
+            return Err(SecretError::LostKey {
+                name: secret.name().to_owned(),
+                key: USERS_KEY,
+            });
         }
         files.insert(USERS_KEY.to_owned(), random_key());
     } else if secret.is_foreign() {

@@ -3,6 +3,7 @@
 use super::addresses::broker_address;
 use super::objects::ClusterHandle;
 use crate::build::migrate;
+use crate::model::units::timestamp;
 use crate::resources::brokers::{Host, Master};
 use crate::resources::outcome::Outcome;
 use crate::runtime::context::Context;
@@ -126,6 +127,10 @@ pub(crate) fn hosts(handle: ClusterHandle<'_>) -> Vec<Host> {
             broker: handle.cluster.spec.brokers.broker_name(index),
             address: master_address(handle, index).ok().filter(|_| status.opened),
             leaves: index >= count || status.drain.is_some(),
+            cordoned_since: status
+                .drain
+                .filter(|_| index < count)
+                .map(|it| timestamp(&it.since)),
         }
     };
     indexes.into_iter().map(host).collect()

@@ -42,7 +42,7 @@ pub(super) fn base_revision(
     }
     let members = handle.group(index)?.status?.members.into_iter();
     let scheduled = members.filter(|member| member.node.is_some());
-    if !temporary.shares_zone(&scheduled.map(|it| (it.ordinal, it.zone)).collect()) {
+    if !temporary.misleads_spread(&scheduled.map(|it| (it.ordinal, it.zone)).collect()) {
         return None;
     }
     let plain = broker::stateful_set(&build, index, owner, facts);

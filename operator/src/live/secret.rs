@@ -6,13 +6,14 @@
 use super::objects::ClusterHandle;
 use crate::apply::ApplyError;
 use crate::build::Kind;
-use crate::model::units;
+use crate::model::{Obstacle, units};
 use crate::runtime::scope::SECURITY_NOT_INSTALLED;
 use crate::security::certificates::Files;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
 use kube::ResourceExt as _;
+use rmq_operator_api::EventReason;
 use rmq_types::{Clock as _, SystemClock, Timestamp};
 
 /// Why a Secret cannot be provided. No variant contains its data.
@@ -24,6 +25,25 @@ pub(crate) enum SecretError {
     NotInstalled,
     #[error("Secret {name}: {problem}")]
     Unusable { name: String, problem: String },
+    #[error(
+        "Secret {name} is gone or lacks {key}, with which the brokers have encrypted their passwords: restore it"
+    )]
+    LostKey { name: String, key: &'static str },
+    #[error(
+        "Secret {name} has lost the CA that the servers and their clients trust: restore it, or confirm a new CA with \
+         `kubectl rmq confirm`. Otherwise the operator replaces it at {replaced_at}, before the servers' certificate expires"
+    )]
+    LostCa { name: String, replaced_at: String },
+}
+
+impl From<&SecretError> for Obstacle {
+    fn from(error: &SecretError) -> Self {
+        match error {
+            SecretError::LostKey { .. } => Self::Lost(error.to_string()),
+            SecretError::LostCa { .. } => Self::LostCa(error.to_string()),
+            _ => Self::Secret(error.to_string()),
+        }
+    }
 }
 
 /// A Secret as it was last read or written. It need not exist.
@@ -40,8 +60,8 @@ pub(crate) struct SecretUpdate<'a> {
     pub(crate) edited: Secret,
     /// Whether running servers should load the change at once.
     pub(crate) refreshes_pods: bool,
-    /// The text of the `CertificatesChanged` event, if the change is worth one.
-    pub(crate) event: Option<String>,
+    /// The reason and the text of its event, if the change is worth one.
+    pub(crate) event: Option<(EventReason, String)>,
 }
 
 impl<'a> StoredSecret<'a> {
@@ -61,6 +81,10 @@ impl<'a> StoredSecret<'a> {
             name,
             live,
         })
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
     }
 
     pub(crate) fn exists(&self) -> bool {

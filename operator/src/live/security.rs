@@ -2,7 +2,8 @@
 //! Nothing is written here: `observe` reports the result, and `execute` applies it.
 //!
 //! **Invariant:** pods mount a copy of what was issued, which follows by one safe step per reconcile. A new CA, a
-//! new issuer and a plain renewal are therefore the same procedure, and none restarts a pod.
+//! new issuer and a plain renewal are therefore the same procedure, and none restarts a pod. A CA that
+//! is lost while it is in use is never replaced without a warning.
 
 use super::accounts::{admins_update, users_key_update};
 use super::admin::load_identity;
@@ -10,12 +11,13 @@ use super::objects::ClusterHandle;
 use super::secret::{SecretError, SecretUpdate, StoredSecret, now, time};
 use super::servers::Servers;
 use crate::build::Object;
-use crate::model::SecuritySeen;
-use crate::security::certificates::{Change, Files, Material, renew};
+use crate::model::units::timestamp;
+use crate::model::{self, Consent, SecuritySeen};
+use crate::security::certificates::{Change, Files, Material, has_ca, lost_ca_deadline, renew};
 use crate::security::files::CA_CERT;
 use kube::{Resource as _, ResourceExt as _};
-use rmq_operator_api::AccessControl;
 use rmq_operator_api::keys::ANNOTATION_ROTATE_CA;
+use rmq_operator_api::{AccessControl, EventReason};
 
 /// Key in the CA's Secret: the last value of [`ANNOTATION_ROTATE_CA`] that was acted on.
 const ROTATION: &str = "rotation";
@@ -52,13 +54,23 @@ impl<'a> Secrets<'a> {
         if !handle.context.stores.supports_security() {
             return Err(SecretError::NotInstalled);
         }
-        Box::pin(self.compare_certificates(handle, now())).await?;
+        // A lost CA must not keep the passwords of super users from changing.
+        let certificates = Box::pin(self.compare_certificates(handle, seen, now())).await;
+        let accounts = Box::pin(self.compare_accounts(handle, seen)).await;
+        certificates.and(accounts)
+    }
+
+    async fn compare_accounts(
+        &mut self,
+        handle: ClusterHandle<'a>,
+        seen: &SecuritySeen,
+    ) -> Result<(), SecretError> {
         let access_control = seen.status.stage.access_control;
         if access_control.max(seen.target.access_control) != AccessControl::Disabled {
             let is_in_use = seen.status.verified && access_control != AccessControl::Disabled;
+            self.updates.extend(admins_update(handle).await?);
             self.updates
                 .extend(users_key_update(handle, is_in_use).await?);
-            self.updates.extend(admins_update(handle).await?);
         }
         Ok(())
     }
@@ -66,13 +78,23 @@ impl<'a> Secrets<'a> {
     async fn compare_certificates(
         &mut self,
         handle: ClusterHandle<'a>,
+        seen: &SecuritySeen,
         now: i64,
     ) -> Result<(), SecretError> {
         let build = handle.build();
         let (mounted, installed) = load_identity(handle, now).await?;
-        let issued = Box::pin(self.issued(handle, now)).await?;
+        self.installed.clone_from(&installed);
+        let issued = match Box::pin(self.issued(handle, seen, now)).await {
+            Ok(issued) => issued,
+            Err(error) => {
+                if let Some(material) = &installed {
+                    self.publish(handle, material).await?;
+                }
+                return Err(error);
+            }
+        };
         // Without a usable certificate no handshake succeeds anyway, so there is nothing to keep working.
-        let mut material = installed.clone().unwrap_or_else(|| issued.clone());
+        let mut material = installed.unwrap_or_else(|| issued.clone());
         let mut published_at = mounted
             .files()
             .get(PUBLISHED_AT)
@@ -104,23 +126,34 @@ impl<'a> Secrets<'a> {
             }
         }
 
-        let owner = handle.cluster.controller_owner_ref(&());
-        let public = StoredSecret::read(handle, build.names().ca_cert_secret()).await?;
-        let bundle = Files::from([(CA_CERT.to_owned(), material.bundle())]);
-        self.updates
-            .extend(public.into_update(bundle, owner.clone())?);
+        self.publish(handle, &material).await?;
         let mut files = material.files();
         files.extend(published_at.map(|since| (PUBLISHED_AT.to_owned(), since.to_string())));
+        let is_first = !mounted.exists() && !seen.status.verified;
+        let owner = handle.cluster.controller_owner_ref(&());
         if let Some(update) = mounted.into_update(files, owner)? {
             let overlap_end = published_at.map(|since| material.overlap_end(since, overlap));
+            let event = self.announcement(handle, seen, &material, overlap_end);
             self.updates.push(SecretUpdate {
                 refreshes_pods: true,
-                event: Some(announcement(handle, &material, overlap_end)),
+                event: (!is_first).then_some(event),
                 ..update
             });
         }
-        self.installed = installed;
         self.waiting = is_due.then(|| format!("the servers are loading new certificates{refusal}"));
+        Ok(())
+    }
+
+    /// Gives clients the CAs of `material`.
+    async fn publish(
+        &mut self,
+        handle: ClusterHandle<'a>,
+        material: &Material,
+    ) -> Result<(), SecretError> {
+        let public = StoredSecret::read(handle, handle.build().names().ca_cert_secret()).await?;
+        let bundle = Files::from([(CA_CERT.to_owned(), material.bundle())]);
+        let owner = handle.cluster.controller_owner_ref(&());
+        self.updates.extend(public.into_update(bundle, owner)?);
         Ok(())
     }
 
@@ -128,6 +161,7 @@ impl<'a> Secrets<'a> {
     async fn issued(
         &mut self,
         handle: ClusterHandle<'a>,
+        seen: &SecuritySeen,
         now: i64,
     ) -> Result<Material, SecretError> {
         let build = handle.build();
@@ -153,6 +187,18 @@ impl<'a> Secrets<'a> {
         }
         let secret = StoredSecret::read(handle, build.names().ca_secret()).await?;
         let mut files = secret.files();
+        let was_in_use = seen.status.verified
+            && self
+                .installed
+                .as_ref()
+                .is_none_or(Material::is_from_operator);
+        let is_lost = was_in_use && !has_ca(&files);
+        if is_lost && let Some(deadline) = self.awaits_lost_ca(handle, seen, now) {
+            return Err(SecretError::LostCa {
+                name: secret.name().to_owned(),
+                replaced_at: time(deadline).0.to_string(),
+            });
+        }
         if let Some(token) = handle.cluster.annotations().get(ANNOTATION_ROTATE_CA)
             && files.get(ROTATION) != Some(token)
         {
@@ -161,26 +207,75 @@ impl<'a> Secrets<'a> {
         renew(&mut files, &spec, &build.certificate_names(), now)
             .map_err(|error| secret.unusable(error))?;
         let material = Material::read(&files, &peer_name, now).map_err(|why| secret.unusable(why));
-        self.updates.extend(secret.into_update(files, owner)?);
+        let event = is_lost.then(|| {
+            let text = format!(
+                "Secret {} had lost its CA, and has a new one: clients must load it from Secret {}",
+                secret.name(),
+                build.names().ca_cert_secret()
+            );
+            (EventReason::CaReplaced, text)
+        });
+        let update = secret.into_update(files, owner)?;
+        self.updates
+            .extend(update.map(|update| SecretUpdate { event, ..update }));
         material
     }
-}
 
-fn announcement(
-    handle: ClusterHandle<'_>,
-    material: &Material,
-    overlap_end: Option<i64>,
-) -> String {
-    match overlap_end {
-        Some(end) => format!(
-            "Secret {} has a new CA: clients must trust it by {}",
-            handle.build().names().ca_cert_secret(),
-            time(end).0
-        ),
-        None => format!(
-            "the servers' certificate is valid until {}; trusted CAs: {}",
-            time(material.expires_at()).0,
-            material.ca_fingerprints().len()
-        ),
+    /// Until when a person may restore the lost CA; none if it is replaced now. A cluster whose servers neither run
+    /// nor can start would only stay down meanwhile.
+    fn awaits_lost_ca(
+        &self,
+        handle: ClusterHandle<'_>,
+        seen: &SecuritySeen,
+        now: i64,
+    ) -> Option<i64> {
+        let (expires_at, trusted) = match &self.installed {
+            Some(material) => (material.expires_at(), material.ca_fingerprints()),
+            None if Servers::of(handle).any_presents_certificate() => {
+                let expiry = timestamp(seen.status.certificate_expires_at.as_ref()?);
+                let trusted = seen.status.trusted_cas.iter().cloned().collect();
+                (expiry.millis() / 1000, trusted)
+            }
+            None => return None,
+        };
+        let deadline = lost_ca_deadline(&handle.build().security().certificates, expires_at);
+        let change = model::Change::ReplaceCa { trusted };
+        let is_approved = Consent::of_cluster(handle.cluster).approves(&change);
+        (now < deadline && !is_approved).then_some(deadline)
+    }
+
+    /// The event for giving the servers `material`.
+    fn announcement(
+        &self,
+        handle: ClusterHandle<'_>,
+        seen: &SecuritySeen,
+        material: &Material,
+        overlap_end: Option<i64>,
+    ) -> (EventReason, String) {
+        let names = handle.build().names();
+        let trusted = material.ca_fingerprints();
+        let mut before = seen.status.trusted_cas.iter();
+        if self.installed.is_none() && before.any(|ca| !trusted.contains(ca)) {
+            let text = format!(
+                "Secret {} was lost or unusable, so the servers get another CA without an overlap: clients must \
+                 load it from Secret {} now",
+                names.peer_secret(),
+                names.ca_cert_secret()
+            );
+            return (EventReason::CaReplaced, text);
+        }
+        let text = match overlap_end {
+            Some(end) => format!(
+                "Secret {} has a new CA: clients must trust it by {}",
+                names.ca_cert_secret(),
+                time(end).0
+            ),
+            None => format!(
+                "the servers' certificate is valid until {}; trusted CAs: {}",
+                time(material.expires_at()).0,
+                trusted.len()
+            ),
+        };
+        (EventReason::CertificatesChanged, text)
     }
 }

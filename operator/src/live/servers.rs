@@ -89,6 +89,11 @@ impl<'a> Servers<'a> {
         self.ready().count() >= self.replicas.unsigned_abs() as usize
     }
 
+    /// Whether some server serves with a certificate.
+    pub(crate) fn any_presents_certificate(&self) -> bool {
+        self.ready_with_tls().next().is_some()
+    }
+
     fn ready(&self) -> impl Iterator<Item = &Arc<Pod>> {
         self.pods.iter().filter(|pod| {
             let mut conditions = pod

@@ -42,12 +42,15 @@ pub(crate) enum Change {
         topic: String,
         to: String,
     },
-    /// An edit of the cluster can cause this change and take it back, so the cluster's generation is part of it.
+    /// An edit of the cluster can cause this change and take it back, so the cluster's generation is part of it. So can
+    /// a drain, which edits nothing: `drains` has the time at which each one began.
     PauseProducers {
         topic: String,
         cluster_generation: i64,
         version: u64,
         queues: QueueCounts,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        drains: Vec<i64>,
     },
     GiveUpArchive {
         url: String,
@@ -65,6 +68,10 @@ pub(crate) enum Change {
     ResumeRollout {
         pod: String,
         revision: Option<String>,
+    },
+    /// `trusted` has the fingerprints of the CAs that the servers trust until then.
+    ReplaceCa {
+        trusted: BTreeSet<String>,
     },
     DeleteCluster,
     SkipCleanup,
@@ -138,6 +145,7 @@ impl fmt::Display for Change {
                 f,
                 "continue the rollout although the updated pod {pod} does not run"
             ),
+            Self::ReplaceCa { .. } => f.write_str("replace the lost CA with a new one"),
             Self::DeleteCluster => f.write_str("delete the protected cluster"),
             Self::SkipCleanup => f.write_str("delete the object without waiting for the brokers"),
         }

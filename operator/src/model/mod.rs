@@ -6,6 +6,7 @@
 
 mod archive;
 mod backlog;
+mod believed;
 mod claim_settings;
 mod claims;
 pub(crate) mod consent;
@@ -19,6 +20,7 @@ mod marks;
 mod members;
 mod migration;
 mod moves;
+mod needs;
 pub mod observed;
 pub mod pod;
 mod security;
@@ -48,6 +50,8 @@ pub use marks::VolumeMark;
 pub use members::{candidates_now, members_now};
 pub use migration::{GroupMigrationSeen, MigrationSeen};
 pub use moves::{Storage, Temporary, TemporaryPhase};
+pub(crate) use needs::Needs;
+pub use needs::{Lack, Needed, NeededKind};
 pub use observed::{
     Answer, BrokerSeen, ClusterSeen, ControllersSeen, DISK_FULL_PERMILLE, ElectionSeen, GroupSeen,
     MemberKnown, NO_ID, NameServerView, NameServersSeen, ObjectsState, Observed, ProxiesSeen,

@@ -6,6 +6,7 @@
 use super::{
     DefaultClass, GroupSeen, GroupWanted, PodSeen, SetSeen, StuckReason, VolumePhase, VolumeSeen,
 };
+use itertools::Itertools as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -41,12 +42,12 @@ pub enum TemporaryPhase {
 }
 
 impl Temporary {
-    /// Whether it may be in the zone of another member, given the `zones` of the scheduled pods by ordinal. If the
-    /// spread counted it then, that member would find all zones taken when it moves, and could land in any.
-    pub(crate) fn shares_zone(self, zones: &BTreeMap<i32, Option<String>>) -> bool {
-        let own = zones.get(&self.ordinal);
-        let mut members = zones.range(..self.ordinal);
-        self.ordinal > 1 && members.any(|(_, zone)| Some(zone) == own)
+    /// Whether the spread must leave it out, given the `zones` of the scheduled pods by ordinal. If it may share a zone
+    /// with a member, that member would find all zones taken when it moves, and could land in any. If two members may
+    /// share one, it would keep them from the free zone in the same way.
+    pub(crate) fn misleads_spread(self, zones: &BTreeMap<i32, Option<String>>) -> bool {
+        let mut used = zones.range(..=self.ordinal).map(|(_, zone)| zone);
+        self.ordinal > 1 && zones.contains_key(&self.ordinal) && !used.all_unique()
     }
 }
 
@@ -195,6 +196,19 @@ impl GroupSeen {
             && pod.lost_node.is_none()
             && !self.is_replaced_at_once(pod)
             && !self.volume_is(pod.ordinal, VolumePhase::Lost)
+    }
+
+    /// The zone that a member is being replaced for, if the temporary member has the only node there: the member shares
+    /// its zone with another, and would return to it.
+    pub(crate) fn zone_held_from(&self, pod: &PodSeen, wanted: &GroupWanted) -> Option<&String> {
+        let free = self.pod(self.temporary_ordinal()?)?.zone.as_ref()?;
+        let is_used = |zone: &String| {
+            let mut members = self.pods.iter().filter(|it| it.ordinal < wanted.members);
+            members.any(|it| it.ordinal != pod.ordinal && it.zone.as_ref() == Some(zone))
+        };
+        let is_confined =
+            is_used(pod.zone.as_ref()?) && pod.spare_zones.as_ref()?.iter().all(is_used);
+        (pod.replace_asked && is_confined && !is_used(free)).then_some(free)
     }
 
     /// The members that have yet to move.

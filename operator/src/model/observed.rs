@@ -75,6 +75,8 @@ pub struct ClusterSeen {
     pub volumes: Vec<VolumeSeen>,
     /// PVCs that were never drained and that no group serves, each after the index of its group.
     pub undrained_volumes: BTreeSet<(i32, String)>,
+    /// What a new pod of each component would lack.
+    pub lacks: BTreeMap<super::Component, Vec<super::Lack>>,
     /// Kinds that the manifest needs and this Kubernetes does not have.
     pub missing_kinds: Vec<String>,
     /// Services whose load balancers have no address, each after its group if it has one.

@@ -39,6 +39,8 @@ pub struct PodSeen {
     pub ready: bool,
     /// Since when it is ready.
     pub ready_since: Option<Timestamp>,
+    /// Since when it is not ready.
+    pub unready_since: Option<Timestamp>,
     /// When it was made.
     pub created_at: Timestamp,
     /// Whether it is being deleted.
@@ -73,6 +75,8 @@ pub struct PodSeen {
     pub node_closed: bool,
     /// Whether it is terminating because it was evicted.
     pub evicted: bool,
+    /// Whether it was deleted without a grace period.
+    pub killed: bool,
     /// The lost node that it, or its volume, is bound to.
     pub lost_node: Option<LostNode>,
     /// Whether the manifest places it where its volume cannot follow.
@@ -83,6 +87,8 @@ pub struct PodSeen {
     pub awaits_node: bool,
     /// Whether the manifest's placement has changed since it was created.
     pub has_old_placement: bool,
+    /// The zones with a node that could take it and has no pod of its group. Read only while it is to be replaced.
+    pub spare_zones: Option<BTreeSet<String>>,
     /// Why it has no volume that it can use.
     pub provision_error: Option<super::ProvisionError>,
     /// Whether its volume grows only under a new pod.
@@ -190,6 +196,12 @@ impl PodSeen {
         stuck.is_some_and(|stuck| stuck.reason != StuckReason::NodeLost)
     }
 
+    /// Whether it is terminating with the time to hand its work over.
+    #[must_use]
+    pub const fn stops_in_order(&self) -> bool {
+        self.deleting && !self.killed && self.lost_node.is_none()
+    }
+
     /// Whether its node has been lost for at least `millis`.
     #[must_use]
     pub fn is_lost_for(&self, millis: Option<i64>, now: Timestamp) -> bool {
@@ -237,6 +249,9 @@ impl PodSeen {
             .creation_timestamp
             .as_ref()
             .map_or(now, |time| millis(&time.0));
+        let changed_at = ready
+            .and_then(|c| c.last_transition_time.as_ref())
+            .map(|time| millis(&time.0));
         Self {
             uid: meta.uid.clone().unwrap_or_default(),
             ordinal: name
@@ -250,10 +265,8 @@ impl PodSeen {
                 .or_else(|| label("controller-revision-hash")),
             version: label("app.kubernetes.io/version"),
             ready: is_ready,
-            ready_since: ready
-                .filter(|_| is_ready)
-                .and_then(|c| c.last_transition_time.as_ref())
-                .map(|time| millis(&time.0)),
+            ready_since: changed_at.filter(|_| is_ready),
+            unready_since: changed_at.filter(|_| !is_ready),
             created_at,
             deleting: meta.deletion_timestamp.is_some(),
             node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
@@ -276,22 +289,15 @@ impl PodSeen {
             restart_token: annotation(rmq_operator_api::keys::ANNOTATION_RESTART),
             restart_asked: annotation(ANNOTATION_RESTART_POD).as_deref() == Some("true"),
             promote_asked: annotation(ANNOTATION_PROMOTE).and_then(|epoch| epoch.parse().ok()),
-            zone: None,
-            listener_addresses: BTreeMap::new(),
             force_asked: annotation(ANNOTATION_ALLOW_DATA_LOSS)
                 .and_then(|epoch| epoch.parse().ok()),
             fence_asked: annotation(ANNOTATION_FENCE).as_deref() == Some("true"),
-            node_closed: false,
             evicted: meta.deletion_timestamp.is_some()
                 && condition(pod, "DisruptionTarget")
                     .is_some_and(|c| c.reason.as_deref() == Some("EvictionByEvictionAPI")),
-            lost_node: None,
-            stranded: false,
-            volume_nodes: BTreeSet::new(),
-            awaits_node: false,
-            has_old_placement: false,
-            provision_error: None,
-            blocks_expansion: false,
+            killed: meta.deletion_grace_period_seconds == Some(0),
+            // The rest needs other objects than the pod.
+            ..Self::default()
         }
     }
 }

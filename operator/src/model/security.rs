@@ -36,6 +36,10 @@ pub struct SecuritySeen {
 pub enum Obstacle {
     /// A Secret cannot be read, written or used.
     Secret(String),
+    /// A Secret is gone whose contents the operator cannot make again.
+    Lost(String),
+    /// The same for the operator's CA, which a person may have replaced.
+    LostCa(String),
     /// The servers ignore their TLS settings.
     UnsupportedImage,
     /// Servers or other objects have to catch up.
@@ -47,7 +51,7 @@ impl Obstacle {
     #[must_use]
     pub fn message(&self) -> &str {
         match self {
-            Self::Secret(why) | Self::Waiting(why) => why,
+            Self::Secret(why) | Self::Lost(why) | Self::LostCa(why) | Self::Waiting(why) => why,
             Self::UnsupportedImage => {
                 "the image supports neither TLS between servers nor access control: use a newer one"
             }
@@ -80,6 +84,14 @@ impl SecuritySeen {
             .iter()
             .all(|stage| *stage == current || *stage == next);
         is_rolled_out.then_some(next)
+    }
+
+    /// Which Secret is lost, and what to do.
+    pub(crate) fn loss(&self) -> Option<&str> {
+        match &self.obstacle {
+            Some(Obstacle::Lost(why) | Obstacle::LostCa(why)) => Some(why),
+            _ => None,
+        }
     }
 
     /// Whether the cluster runs without TLS because its image has none and its manifest asks for none.

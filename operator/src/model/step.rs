@@ -36,6 +36,18 @@ impl Component {
             Self::Shared | Self::Proxies => None,
         }
     }
+
+    /// Its pods.
+    #[must_use]
+    pub fn pods(self, observed: &Observed) -> &[PodSeen] {
+        match self {
+            Self::NameServers => &observed.name_servers.pods,
+            Self::Controllers => &observed.controllers.pods,
+            Self::Proxies => &observed.proxies.pods,
+            Self::Group(index) => observed.groups.get(&index).map_or(&[], |it| &it.pods),
+            Self::Shared => &[],
+        }
+    }
 }
 
 impl fmt::Display for Component {
@@ -312,6 +324,13 @@ pub enum Step {
         /// Why.
         why: RestartReason,
     },
+    /// Delete a pod that its StatefulSet has given up, but does not delete.
+    RemovePod {
+        /// The part.
+        component: Component,
+        /// The pod.
+        pod: ObjectId,
+    },
     /// Ask for more than a volume has, which may be less than a request that its driver has refused.
     GrowVolume {
         /// The part.
@@ -417,6 +436,7 @@ impl Step {
         matches!(
             self,
             Self::RestartPod { .. }
+                | Self::RemovePod { .. }
                 | Self::ReplaceVolume { .. }
                 | Self::ReplaceServer { .. }
                 | Self::SetTemporary { .. }
@@ -472,6 +492,7 @@ impl Step {
             | Self::DeleteOwnVolume { .. } => Component::Shared,
             Self::Apply { component }
             | Self::RestartPod { component, .. }
+            | Self::RemovePod { component, .. }
             | Self::GrowVolume { component, .. }
             | Self::RecreateSet { component, .. }
             | Self::ReplaceServer { component, .. } => *component,
@@ -563,6 +584,7 @@ impl fmt::Display for Step {
             Self::RestartPod { pod, why, .. } => {
                 write!(f, "restart pod {pod}: {}", why.as_str())
             }
+            Self::RemovePod { pod, .. } => write!(f, "delete the surplus pod {}", pod.name),
             Self::GrowVolume { claim, bytes, .. } => {
                 write!(f, "expand volume {claim} to {bytes} bytes")
             }
@@ -664,6 +686,8 @@ pub enum WaitKind {
     NodeLost,
     /// An evicted master hands over.
     Eviction,
+    /// A master whose pod was deleted hands over.
+    HandOver,
     /// No member can take the master's place.
     Succession,
     /// Configuration cannot be sent.
@@ -674,11 +698,19 @@ pub enum WaitKind {
     Deletion,
     /// The guard forbade a step.
     Refused,
-    /// A step was tried, and whoever had to take it did not.
+    /// A step was tried, and the API server or a server rejected it.
     Failed,
+    /// A step was tried and did not complete, although nobody rejected it.
+    Incomplete,
 }
 
 impl WaitKind {
+    /// Whether a step was tried in vain.
+    #[must_use]
+    pub const fn is_failure(self) -> bool {
+        matches!(self, Self::Failed | Self::Incomplete)
+    }
+
     /// After how many milliseconds a wait of this kind is late: a condition and an event say so.
     /// No wait is without an end.
     #[must_use]
@@ -692,6 +724,8 @@ impl WaitKind {
             | Self::Succession
             | Self::NodeLost
             | Self::Eviction
+            | Self::HandOver
+            | Self::Incomplete
             | Self::Failed => 10 * MINUTE,
             Self::Refused | Self::Rollout | Self::Security | Self::Volume => 30 * MINUTE,
             Self::RolloutHalted

@@ -44,6 +44,8 @@ pub struct VolumeSeen {
     pub has_arbitrary_zone: bool,
     /// Whether it is being deleted.
     pub deleting: bool,
+    /// Whether a removal of its group has left it, and the group has not been opened since.
+    pub was_given_up: bool,
     /// What it records about its member.
     pub mark: Option<super::VolumeMark>,
     /// Its StorageClass.
@@ -167,6 +169,7 @@ impl VolumeSeen {
             default_class: DefaultClass::Other,
             has_arbitrary_zone: false,
             deleting: claim.metadata.deletion_timestamp.is_some(),
+            was_given_up: false,
             mark: super::VolumeMark::of(claim),
             class: spec.and_then(|it| it.storage_class_name.clone()),
             volume: spec.and_then(|it| it.volume_name.clone()),

@@ -169,7 +169,13 @@ async fn complete(
     if volume.requested < wanted.bytes {
         volume.expandable = sight.classes.expands(handle, volume).await;
     }
-    if wanted.class.is_none() && set.storage.class.is_some() {
+    if volume.was_given_up && volume.made_for.is_none() && wanted.class.is_some() {
+        // An earlier operator has removed its group, and recorded nothing.
+        let class = volume.class.clone();
+        volume.made_for = Some(Storage { class, bytes: 0 });
+    }
+    let kept_for = volume.made_for.as_ref().filter(|_| volume.was_given_up);
+    if wanted.class.is_none() && kept_for.unwrap_or(&set.storage).class.is_some() {
         volume.default_class = match sight.classes.read(handle, volume.class.as_deref()).await {
             Ok(class) if class.is_default => DefaultClass::Same,
             Err(ClassError::Unavailable) => DefaultClass::Unknown,

@@ -11,6 +11,7 @@ pub(crate) mod claims;
 mod dead_addresses;
 pub(crate) mod lost_node;
 pub(crate) mod migration;
+mod needs;
 mod outside;
 pub(crate) mod page;
 mod placement;
@@ -99,7 +100,9 @@ pub(crate) async fn namespace_terminating(handle: ClusterHandle<'_>) -> Result<b
 /// The objects and the servers, which is what the guard needs before a disruptive step.
 pub(crate) async fn cluster(handle: ClusterHandle<'_>) -> Observed {
     let mut observed = Box::pin(seen(handle)).await;
+    observed.believe_servers(SystemClock.now());
     refused::add(handle, &mut observed).await;
+    Box::pin(needs::add(handle, &mut observed)).await;
     Box::pin(migration::add(handle, &mut observed)).await;
     observed
 }
@@ -226,6 +229,7 @@ fn shared(handle: ClusterHandle<'_>, sight: &Sight) -> ClusterSeen {
         namespace_terminating: false,
         volumes: own_volumes(sight),
         undrained_volumes: kept_volumes::undrained(handle),
+        lacks: BTreeMap::new(),
         missing_kinds: handle.missing_kinds(),
         pending_balancers: outside::pending(handle),
         tells_balancers: build.is_balanced() && build.advertised_from() == AdvertisedFrom::Service,
@@ -313,7 +317,9 @@ async fn group(handle: ClusterHandle<'_>, sight: &Sight, index: i32) -> GroupSee
             None => is_older(claim, object.as_ref()),
         };
         if let Some(ordinal) = ordinal_of(&claim.name_any()) {
-            volumes.insert(ordinal, VolumeSeen::of(claim));
+            let mut volume = VolumeSeen::of(claim);
+            volume.was_given_up = Contents::of(claim).is_some_and(|it| it != Contents::Undrained);
+            volumes.insert(ordinal, volume);
         }
     }
     GroupSeen {
@@ -424,6 +430,7 @@ async fn pods(
         found.stranded = found.stranded
             && !group.is_some_and(|index| scheduling::returns_to_its_node(handle, index));
         found.zone = placement::zone(handle, pod);
+        found.spare_zones = stranded::spare_zones(handle, sight, &found, group);
         found.listener_addresses = placement::listener_addresses(handle, pod);
         seen.push(found);
     }

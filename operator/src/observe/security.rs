@@ -59,14 +59,14 @@ pub(crate) async fn add_secrets(handle: ClusterHandle<'_>, seen: &mut SecuritySe
         seen.status.trusted_cas = material.ca_fingerprints().into_iter().collect();
     }
     seen.obstacle = match secrets.error {
-        Some(error) => Some(Obstacle::Secret(error.to_string())),
+        Some(error) => Some(Obstacle::from(&error)),
         None => secrets.waiting.map(Obstacle::Waiting),
     };
 }
 
 /// Adds whether the servers complete a TLS handshake, once they have their Secrets.
 pub(crate) async fn add_handshakes(handle: ClusterHandle<'_>, seen: &mut SecuritySeen) {
-    if matches!(seen.obstacle, Some(Obstacle::Secret(_))) {
+    if matches!(seen.obstacle, Some(Obstacle::Secret(_))) || seen.loss().is_some() {
         return;
     }
     // At `Accept` the image may still be any, so it is checked until the cluster moves on.

@@ -11,13 +11,13 @@ use crate::live::scheduling::update_revision;
 use crate::model::{PodSeen, Reach, VolumeSeen};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
-    Affinity, Node, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodSpec,
+    Affinity, Node, NodeSelectorRequirement, NodeSelectorTerm, Pod, PodSpec, Toleration,
 };
 use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 use rmq_operator_api::RocketMQClusterSpec;
-use rmq_operator_api::keys::LABEL_ZONE;
-use std::collections::BTreeMap;
+use rmq_operator_api::keys::{LABEL_GROUP, LABEL_ZONE};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Records the result in `seen`. None if there is nothing to judge.
@@ -71,6 +71,60 @@ pub(super) async fn judge(
     }
     seen.place(&volume, reach, sight.now);
     Some(())
+}
+
+/// See [`PodSeen::spare_zones`]. None if the nodes are unknown, or if the manifest does not ask for the spread.
+pub(super) fn spare_zones(
+    handle: ClusterHandle<'_>,
+    sight: &Sight,
+    seen: &PodSeen,
+    group: Option<i32>,
+) -> Option<BTreeSet<String>> {
+    let spec = &handle.cluster.spec;
+    let label = group
+        .filter(|_| seen.replace_asked && spec.brokers.placement.spread_zones)?
+        .to_string();
+    let nodes = handle.context.stores.nodes.as_ref()?.state();
+    let placement = Placement::of(spec, Component::Broker, group)?;
+    let members = sight
+        .pods
+        .iter()
+        .filter(|pod| pod.labels().get(LABEL_GROUP) == Some(&label));
+    let taken: BTreeSet<&str> = members
+        .filter_map(|pod| pod.spec.as_ref()?.node_name.as_deref())
+        .collect();
+    let own = sight.pods.iter().find(|pod| pod.name_any() == seen.name)?;
+    let tolerations = own
+        .spec
+        .as_ref()?
+        .tolerations
+        .as_deref()
+        .unwrap_or_default();
+    let spare = nodes.iter().filter(|node| {
+        !taken.contains(node.name_any().as_str())
+            && placement.admits(node, &|_| true)
+            && is_open_to(node, tolerations)
+    });
+    let zones = spare.filter_map(|node| node.labels().get(LABEL_ZONE).cloned());
+    Some(zones.collect())
+}
+
+/// Whether no taint keeps a new pod with these tolerations off the node. A cordoned or lost node has one too.
+fn is_open_to(node: &Node, tolerations: &[Toleration]) -> bool {
+    let taints = node.spec.iter().flat_map(|spec| &spec.taints).flatten();
+    let mut binding = taints.filter(|taint| taint.effect != "PreferNoSchedule");
+    binding.all(|taint| {
+        tolerations.iter().any(|it| {
+            let covers = |field: &Option<String>, has: &str| {
+                field
+                    .as_deref()
+                    .is_none_or(|text| text.is_empty() || text == has)
+            };
+            covers(&it.key, &taint.key)
+                && covers(&it.effect, &taint.effect)
+                && (it.operator.as_deref() == Some("Exists") || it.value == taint.value)
+        })
+    })
 }
 
 /// The template of the set, if the pod was created from it.
@@ -195,6 +249,22 @@ fn selects(terms: &[NodeSelectorTerm], node: &Node, counts: &dyn Fn(&str) -> boo
 mod tests {
     use super::*;
     use serde_json::{from_value, json};
+
+    #[test]
+    fn a_tainted_node_is_open_only_to_a_pod_that_tolerates_the_taint() {
+        let taint = json!({"key": "pool", "value": "mq", "effect": "NoSchedule"});
+        let node: Node = from_value(json!({"spec": {"taints": [taint]}})).unwrap();
+        assert!(!is_open_to(&node, &[]));
+        for (toleration, is_open) in [
+            (json!({"key": "pool", "value": "mq"}), true),
+            (json!({"operator": "Exists"}), true),
+            (json!({"key": "pool", "value": "web"}), false),
+            (json!({"operator": "Exists", "effect": "NoExecute"}), false),
+        ] {
+            let tolerations = [from_value(toleration.clone()).unwrap()];
+            assert_eq!(is_open_to(&node, &tolerations), is_open, "{toleration}");
+        }
+    }
 
     #[test]
     fn a_node_is_selected_as_the_scheduler_would_by_the_keys_that_count() {

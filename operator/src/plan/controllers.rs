@@ -36,6 +36,7 @@ pub(super) fn plan(draft: &mut Draft<'_>) {
             draft.step(Step::PushControllerConfig { keys });
         }
     }
+    super::surplus::plan(draft, component, seen.objects);
     members(draft);
 }
 

@@ -1,4 +1,4 @@
-//! Members that Kubernetes takes away: by an eviction, or with their node.
+//! Members that Kubernetes takes away: by an eviction, by a deletion, or with their node.
 //!
 //! **Invariant:** a member on a lost node is replaced only if the manifest opts in and the node has stayed lost for
 //! the time it gives. The guard decides whether the other members hold everything.
@@ -20,12 +20,17 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: 
                 node.name
             );
             draft.wait(component, Some(name.clone()), WaitKind::NodeLost, &reason);
-        } else if pod.evicted
+        } else if (pod.evicted || (pod.stops_in_order() && !draft.desired.hibernated))
             && pod.labels.role.as_deref() == Some("master")
             && wanted.has_heirs(seen)
         {
-            let reason = format!("the master {name} was evicted and is handing over");
-            draft.wait(component, Some(name.clone()), WaitKind::Eviction, &reason);
+            let (kind, how) = if pod.evicted {
+                (WaitKind::Eviction, "evicted")
+            } else {
+                (WaitKind::HandOver, "stopped")
+            };
+            let reason = format!("the master {name} was {how} and is handing over");
+            draft.wait(component, Some(name.clone()), kind, &reason);
         }
     }
 }

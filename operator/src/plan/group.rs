@@ -85,6 +85,9 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
     members::plan(draft, index, seen, wanted);
     fence::plan(draft, index, seen, wanted);
     marks::release(draft, index, seen, wanted);
+    if !draft.disturbs(index) {
+        super::surplus::plan(draft, Component::Group(index), seen.objects);
+    }
     moves::plan(draft, index, seen, wanted);
 }
 

@@ -25,6 +25,7 @@ mod restore;
 pub mod roll;
 pub(crate) mod security;
 pub mod stand_in;
+mod surplus;
 mod upkeep;
 mod volumes;
 
@@ -98,6 +99,7 @@ fn changes(draft: &mut Draft<'_>) {
     if desired.paused {
         return;
     }
+    security::request(draft);
     if let Some(why) = held(observed, desired) {
         if !desired.faulty {
             // The status names faults by itself.

@@ -18,6 +18,7 @@ pub(super) fn plan(draft: &mut Draft<'_>) {
     if draft.desired.hibernated {
         return;
     }
+    super::surplus::plan(draft, Component::NameServers, seen.objects);
     let wanted = draft.desired.name_servers.replicas.max(0) as usize;
     let ready = seen.pods.iter().filter(|pod| pod.is_healthy()).count();
     if ready < wanted && seen.objects == ObjectsState::Same {

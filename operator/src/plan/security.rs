@@ -3,12 +3,24 @@
 //! **Invariant:** the stage advances only when no pod is left at an earlier one. A Secret that cannot be provided
 //! stops the advance and nothing else.
 
-use crate::model::{Desired, SecuritySeen, Step};
+use super::Draft;
+use crate::model::{Change, Desired, Obstacle, SecuritySeen, Step};
 use crate::security::stage::is_stricter;
 use rmq_operator_api::{LinkStage, SecurityStage};
 
 pub(crate) fn secrets(seen: &SecuritySeen, desired: &Desired) -> Option<Step> {
     (seen.secrets_outdated && seen.manages_secrets(desired)).then_some(Step::ApplySecrets)
+}
+
+/// Asks for consent to a new CA in place of a lost one.
+pub(super) fn request(draft: &mut Draft<'_>) {
+    let seen = &draft.observed.security;
+    if matches!(seen.obstacle, Some(Obstacle::LostCa(_))) {
+        let trusted = seen.status.trusted_cas.iter().cloned().collect();
+        let loss =
+            "clients that verify the servers are locked out unless they load the new CA in time";
+        draft.request(&Change::ReplaceCa { trusted }, loss);
+    }
 }
 
 pub(crate) fn stage(seen: &SecuritySeen, desired: &Desired) -> Option<Step> {

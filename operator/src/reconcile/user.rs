@@ -210,6 +210,7 @@ impl<'a> Credentials<'a> {
             (Err(error), Some(stored)) => (stored, Some(error)),
             (Err(error), None) => return Err(error),
         };
+        let is_lost = Passwords::read(&secret.files()).is_none() && had_generated_password(user);
         let mut credentials = Self {
             secret,
             passwords,
@@ -217,6 +218,15 @@ impl<'a> Credentials<'a> {
             unreadable,
         };
         credentials.store(user).await?;
+        if is_lost {
+            let note = format!(
+                "Secret {} had lost the password, and has a new one: applications must load it",
+                user.secret_name()
+            );
+            let about = user.object_ref(&());
+            let events = &handle.context.events;
+            events.tell(&about, EventReason::SecretLost, &note).await;
+        }
         Ok(credentials)
     }
 
@@ -246,6 +256,13 @@ impl<'a> Credentials<'a> {
         files.extend(self.connection.clone());
         self.secret.write(files, owner).await.map(drop)
     }
+}
+
+/// Whether the brokers have accepted a password that only the user's Secret held.
+fn had_generated_password(user: &User) -> bool {
+    let mut conditions = user.status.iter().flat_map(|status| &status.conditions);
+    user.spec.password_secret_ref.is_none()
+        && conditions.any(|it| it.type_ == "Ready" && it.status == "True")
 }
 
 /// The endpoints and the CA, which pods in another namespace cannot read where the cluster keeps them.

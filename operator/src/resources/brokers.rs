@@ -3,6 +3,7 @@
 use super::group_tables::GroupTables;
 use super::quota::QuotaTables;
 use rmq_admin::AdminClient;
+use rmq_types::Timestamp;
 
 /// The broker groups of one cluster, and the means to reach them.
 pub trait Brokers: Sync {
@@ -50,4 +51,6 @@ pub struct Host {
     pub address: Option<String>,
     /// Whether it is being drained.
     pub leaves: bool,
+    /// When that began, if no edit of the cluster has caused it.
+    pub cordoned_since: Option<Timestamp>,
 }

@@ -24,10 +24,12 @@ mod foreign;
 mod gitops;
 mod held;
 mod limits;
+mod lost_nodes;
 mod members;
 mod migrations;
 mod moves;
 mod namespaces;
+mod needs;
 mod neighbours;
 mod outages;
 mod paused;
@@ -91,6 +93,8 @@ struct World {
     invalid: Option<&'static str>,
     /// What has this field fails, as it does while an admission webhook is down.
     unavailable: Option<&'static str>,
+    /// The Kubernetes Events that were published.
+    events: Vec<Value>,
 }
 
 impl World {
@@ -136,6 +140,12 @@ impl World {
         self.objects.remove(path);
         self.objects
             .retain(|_, object| object["metadata"]["ownerReferences"][0]["uid"] != path);
+    }
+
+    /// Whether a warning with this reason was published.
+    fn has_warned(&self, reason: &str) -> bool {
+        let mut events = self.events.iter();
+        events.any(|event| event["type"] == "Warning" && event["reason"] == reason)
     }
 
     fn list(&self, path: &str) -> Value {
@@ -212,6 +222,10 @@ impl World {
                 );
                 self.objects.remove(&at);
                 (200, self.put(&at, request.body.clone()))
+            }
+            "POST" if request.body["kind"] == "Event" => {
+                self.events.push(request.body.clone());
+                (201, request.body.clone())
             }
             _ => (201, request.body.clone()),
         };

@@ -11,6 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+/// Begins the name of each CA that the operator creates.
+const CA_NAME: &str = "RocketMQ cluster CA";
+
 /// The texts of a Secret or directory, by key or file name.
 pub type Files = BTreeMap<String, String>;
 
@@ -70,6 +73,12 @@ impl Material {
 
     pub(crate) fn ca_fingerprints(&self) -> BTreeSet<String> {
         self.trust.iter().map(Certificate::fingerprint).collect()
+    }
+
+    /// Whether one of the operator's CAs has issued the certificate, rather than cert-manager.
+    pub(crate) fn is_from_operator(&self) -> bool {
+        let mut own = self.trust.iter().filter(|ca| ca.subject.contains(CA_NAME));
+        own.any(|ca| self.leaf.is_issued_by(ca))
     }
 
     pub(crate) fn expires_at(&self) -> i64 {
@@ -141,7 +150,7 @@ pub fn renew(
             let validity = lasting(spec.ca_validity_days);
             // Some clients look up a CA by its subject alone, so each gets another one.
             (
-                x509::authority(&format!("RocketMQ cluster CA {now}"), validity)?,
+                x509::authority(&format!("{CA_NAME} {now}"), validity)?,
                 validity,
             )
         }
@@ -160,6 +169,17 @@ pub fn renew(
         (TLS_KEY.to_owned(), leaf.key),
     ]);
     Ok(())
+}
+
+/// Whether `files` hold a CA with its key.
+pub(crate) fn has_ca(files: &Files) -> bool {
+    pair(files, CA_CERT, CA_KEY).is_ok()
+}
+
+/// Until when a lost CA is waited for, if the servers' certificate expires at `expires_at`. That is halfway between
+/// the renewal that is due and the expiry, so that the clients still get their overlap.
+pub(crate) fn lost_ca_deadline(spec: &CertificatesSpec, expires_at: i64) -> i64 {
+    expires_at.saturating_sub(i64::from(spec.validity_days) * 86_400 / 6)
 }
 
 /// An IPv6 address has many spellings, and a certificate keeps none of them.

@@ -188,7 +188,7 @@ fn quiet(facts: &Facts<'_>, all: &mut Conditions<'_>) {
         Some("the state of the cluster is not known yet".to_owned())
     } else {
         let waits = &facts.plan.waits;
-        let failed = waits.iter().find(|wait| wait.kind == WaitKind::Failed);
+        let failed = waits.iter().find(|wait| wait.kind.is_failure());
         let step = facts.plan.first_change().map(ToString::to_string);
         failed
             .map(|wait| wait.reason.clone())

@@ -5,7 +5,7 @@
 
 use super::{Facts, view};
 use crate::model::logs::{self, Remedies};
-use crate::model::units::{time, timestamp};
+use crate::model::units::{sized, time, timestamp};
 use crate::model::{DISK_FULL_PERMILLE, GroupSeen, PodSeen, StuckReason};
 use rmq_admin::Fault;
 use rmq_operator_api::{BrokerGroupStatus, ConditionReason, LogStatus, Trust, WaitingStatus};
@@ -85,6 +85,12 @@ pub(super) fn log(
     };
     let master = seen.sync.as_ref().and_then(|sync| sync.master);
     log.problem = logs::problem(&log, id, master, &plugin);
+    if matches!(logs::fault(&log), Some(Fault::Storage(_))) && is_full(seen, pod.ordinal) {
+        log.problem = Some(format!(
+            "has a full volume: {}",
+            room_for(seen, pod.ordinal)
+        ));
+    }
     log.impairment = impairment.map(|it| logs::impairment(it, &pod.name));
     Some(log)
 }
@@ -98,6 +104,25 @@ pub(super) fn waiting(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> Option
         subject: None,
     };
     let mut status = logs::waiting(seen.sync.as_ref()?.waiting.as_ref()?, &plugin);
+    let is_out_of_room = |pod: &&PodSeen| {
+        let broker = seen.broker(pod.ordinal);
+        is_full(seen, pod.ordinal)
+            && broker.is_some_and(|it| it.store_closed || it.store.storage_fault.is_some())
+    };
+    if let Some(pod) = seen.pods.iter().find(is_out_of_room) {
+        let advice = format!(
+            "the volume of pod {} is full: {}",
+            pod.name,
+            room_for(seen, pod.ordinal)
+        );
+        if seen.pods.iter().all(|pod| is_out_of_room(&pod)) {
+            // Nobody is away, and a master that is elected by force could store nothing either.
+            status.message = advice;
+            status.command = None;
+        } else {
+            status.message = format!("{advice}; {}", status.message);
+        }
+    }
     // The controllers know the absent members by id only.
     if let Some(pod) = seen.pods.iter().find(|p| seen.broker(p.ordinal).is_none()) {
         let why = pod.stuck.as_ref();
@@ -150,8 +175,26 @@ pub(super) fn disk_pressure(
     used_permille: u32,
 ) -> (ConditionReason, String) {
     let (group, percent) = (&seen.broker_name, used_permille / 10);
-    let message = format!("the volume of member {ordinal} of {group} is {percent} % full");
+    let message = format!(
+        "the volume of member {ordinal} of {group} is {percent} % full: {}",
+        room_for(seen, ordinal)
+    );
     (ConditionReason::DiskPressure, message)
+}
+
+fn is_full(seen: &GroupSeen, ordinal: i32) -> bool {
+    let broker = seen.broker(ordinal);
+    broker.is_some_and(|it| it.disk_used_permille >= DISK_FULL_PERMILLE)
+}
+
+/// The remedy for a full volume. An empty one of the same size would fill with the same log.
+fn room_for(seen: &GroupSeen, ordinal: i32) -> String {
+    let volume = seen.volumes.get(&ordinal);
+    let size = volume.map(|it| format!(" above {}", sized(it.requested.cast_signed())));
+    format!(
+        "expand it by raising brokers.storage.size{}, or lower fileReservedTime",
+        size.unwrap_or_default()
+    )
 }
 
 /// Keeps the log ends of `previous` when nothing else has changed and they are recent enough.

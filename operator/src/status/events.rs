@@ -4,6 +4,7 @@
 
 use super::conditions::{find, holds};
 use super::group::is_being_made;
+use super::history::hands_over;
 use crate::model::units::shortened;
 use crate::model::{Step, VolumeMark, logs};
 use crate::security::stage::describe;
@@ -92,6 +93,7 @@ pub fn of_step(step: &Step) -> Option<Note> {
         | Step::LabelPod { .. }
         | Step::MarkVolume { .. }
         | Step::ShrinkControllers { .. }
+        | Step::RemovePod { .. }
         | Step::RecreateSet { .. }
         | Step::RefillNameServers
         | Step::StopGroup { .. }
@@ -255,6 +257,10 @@ fn of_degraded(degraded: &Change<'_>, add: &mut impl FnMut(EventReason, &str)) {
             EventReason::VolumeLost
         } else if degraded.is(R::VolumeHung) {
             EventReason::VolumeHung
+        } else if degraded.is(R::SecretUnavailable) {
+            EventReason::SecretLost
+        } else if degraded.is(R::ObjectMissing) {
+            EventReason::ObjectMissing
         } else {
             EventReason::PodStuck
         };
@@ -305,9 +311,16 @@ pub fn of_group_change(
             "the group is back in the manifest",
         );
     }
-    if before.opened && before.writable && !after.writable && after.drain.is_none() {
+    let is_closed_on_purpose = after.drain.is_some() || hands_over(after);
+    if before.opened && before.writable && !after.writable && !is_closed_on_purpose {
         let why = after.unwritable_reason.as_deref().unwrap_or_default();
-        add(EventReason::MasterLost, why);
+        let master = after.current_master.as_ref().map(|master| &master.pod);
+        let mut members = after.members.iter();
+        if members.any(|member| Some(&member.pod) == master && member.readable) {
+            add(EventReason::GroupNotWritable, why);
+        } else {
+            add(EventReason::MasterLost, why);
+        }
     }
     if before.opened && !is_being_made(before) && !before.writable && after.writable {
         add(EventReason::WritableAgain, "the group accepts sends again");

@@ -6,7 +6,7 @@
 
 use super::conditions::{Conditions, Truth, find};
 use super::health::{missing_on, name_server_name};
-use super::history::{EVICTION, history};
+use super::history::{EVICTION, HAND_OVER, history};
 use super::replication::{dead_address, is_sealed, is_writable, lacking, read_routing, said};
 use super::{Facts, durability, view};
 use crate::model::units::{rounded_bytes, rounded_millis, shortened, sized, time};
@@ -34,18 +34,20 @@ pub fn group(
     let current_master = master(facts, seen, previous);
     let writable = is_writable(facts, index, seen);
     let (history, failover_count) = history(seen, previous);
+    let lacks = facts.observed.cluster.lacks.get(&Component::Group(index));
+    let could_start = lacks.is_none_or(|all| all.iter().all(|lack| lack.missing().is_none()));
     let members: Vec<MemberStatus> = seen
         .pods
         .iter()
         .map(|pod| MemberStatus {
             log: durability::log(facts, index, seen, pod),
-            ..member(seen, wanted, pod)
+            ..member(seen, wanted, pod, could_start)
         })
         .collect();
     let in_sync = in_sync_ids(seen);
     let sync = seen.sync.as_ref();
     let rebuilt_at = sync.and_then(|sync| sync.rebuilt_at).map(time);
-    let transition = transition(facts, index, previous);
+    let transition = transition(facts, index, seen, previous);
     let drain = drain(facts, index, seen, previous);
     let status = BrokerGroupStatus {
         observed_generation: generation,
@@ -263,7 +265,12 @@ fn silent_master(seen: &GroupSeen, previous: &BrokerGroupStatus) -> Option<Maste
     (still && there).then(|| before.clone())
 }
 
-fn member(seen: &GroupSeen, wanted: Option<&GroupWanted>, pod: &PodSeen) -> MemberStatus {
+fn member(
+    seen: &GroupSeen,
+    wanted: Option<&GroupWanted>,
+    pod: &PodSeen,
+    could_start: bool,
+) -> MemberStatus {
     let broker = seen.broker(pod.ordinal);
     let end = seen
         .master()
@@ -301,7 +308,7 @@ fn member(seen: &GroupSeen, wanted: Option<&GroupWanted>, pod: &PodSeen) -> Memb
         pvc: seen.volumes.get(&pod.ordinal).map(|v| v.name.clone()),
         restarts: pod.restarts,
         safety: SafetyStatus {
-            safe: pod.is_healthy() && unsafe_to_restart(seen, wanted, pod).is_none(),
+            safe: could_start && pod.is_healthy() && unsafe_to_restart(seen, wanted, pod).is_none(),
             risks,
         },
         log: None,
@@ -431,7 +438,12 @@ fn drain(
     })
 }
 
-fn transition(facts: &Facts<'_>, index: i32, previous: &BrokerGroupStatus) -> Option<Transition> {
+fn transition(
+    facts: &Facts<'_>,
+    index: i32,
+    seen: &GroupSeen,
+    previous: &BrokerGroupStatus,
+) -> Option<Transition> {
     let component = Component::Group(index);
     let step = facts
         .plan
@@ -441,13 +453,16 @@ fn transition(facts: &Facts<'_>, index: i32, previous: &BrokerGroupStatus) -> Op
     let mut waits = facts.plan.waits.iter();
     let wait = waits.find(|wait| wait.component == component);
     let (op, text, reason) = match (step, wait) {
-        (Some(step), Some(wait)) if wait.kind == WaitKind::Failed => {
+        (Some(step), Some(wait)) if wait.kind.is_failure() => {
             (op_of_step(step)?, step.to_string(), wait.reason.clone())
         }
         (Some(step), Some(wait)) if wait.kind == WaitKind::Move => {
             ("Move", step.to_string(), wait.reason.clone())
         }
         (Some(step), _) => (op_of_step(step)?, step.to_string(), step.to_string()),
+        (None, Some(wait)) if wait.kind == WaitKind::Provisioning && misses_member(seen) => {
+            (RECOVERY, RECOVERY.to_owned(), wait.reason.clone())
+        }
         (None, Some(wait)) => (
             op_of_wait(wait.kind),
             format!("{:?}", wait.kind),
@@ -468,6 +483,17 @@ fn transition(facts: &Facts<'_>, index: i32, previous: &BrokerGroupStatus) -> Op
     })
 }
 
+/// `transition.op` while a member is away that has run before.
+const RECOVERY: &str = "WaitingForMember";
+
+/// Whether a member that has served is away. The volume of each but the first is marked once its member has run.
+fn misses_member(seen: &GroupSeen) -> bool {
+    let mut members = 0..seen.set.as_ref().map_or(0, |set| set.replicas);
+    let has_run = |at| at == 0 || seen.mark(at).is_some();
+    seen.has_served()
+        && members.any(|at| has_run(at) && !seen.pod(at).is_some_and(PodSeen::is_healthy))
+}
+
 const fn op_of_step(step: &Step) -> Option<&'static str> {
     match step {
         Step::RestartPod { .. } => Some("RollingUpdate"),
@@ -477,6 +503,7 @@ const fn op_of_step(step: &Step) -> Option<&'static str> {
         Step::CloseGroup { .. }
         | Step::MarkDrained { .. }
         | Step::StopGroup { .. }
+        | Step::RemovePod { .. }
         | Step::Unregister { .. }
         | Step::ForgetMember { .. }
         | Step::DeleteVolume { .. }
@@ -513,6 +540,7 @@ const fn op_of_wait(kind: WaitKind) -> &'static str {
         WaitKind::Succession => "Switchover",
         WaitKind::NodeLost => "NodeLost",
         WaitKind::Eviction => EVICTION,
+        WaitKind::HandOver => HAND_OVER,
         WaitKind::Drain => "ScaleIn",
         WaitKind::Restore => "Restore",
         WaitKind::Opening | WaitKind::Scaling => "ScaleOut",
@@ -521,7 +549,7 @@ const fn op_of_wait(kind: WaitKind) -> &'static str {
         WaitKind::Config => "PushConfig",
         WaitKind::Deletion => "Deletion",
         WaitKind::Refused => "Refused",
-        WaitKind::Failed => "Failed",
+        WaitKind::Failed | WaitKind::Incomplete => "Failed",
     }
 }
 
@@ -550,6 +578,8 @@ fn conditions(
         (Truth::False, R::Sealed, unwritable(facts, index, seen))
     } else if seen.follows() {
         (Truth::False, R::Migrating, unwritable(facts, index, seen))
+    } else if is_writable(facts, index, seen) {
+        (Truth::False, R::NotReady, obstacle(facts, index, seen))
     } else if seen.has_served() {
         (
             Truth::False,

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** each function sets one condition, whatever is there.
 
-use super::conditions::{Conditions, Truth, find};
+use super::conditions::{Conditions, Truth, find, holds};
 use super::replication::{dead_address, failing_over, is_sealed, switching_over};
 use super::{Facts, migration, view};
 use crate::model::{
@@ -75,7 +75,9 @@ fn not_ready(facts: &Facts<'_>) -> Option<(R, String)> {
                 it.broker_name == group.name && !follows
             }),
             // One of somebody else's NameServers may be away; `RoutesConsistent` reports it.
-            Problem::SilentNameServer(_) => facts.desired.name_servers.replicas > 0,
+            Problem::SilentNameServer(_) => {
+                facts.desired.name_servers.replicas > 0 && !adds_name_servers(facts)
+            }
             _ => true,
         });
     let of_kubernetes = || unready(facts).map(|message| (R::NotReady, message));
@@ -108,13 +110,29 @@ fn why_unwritable(facts: &Facts<'_>, name: &str) -> Option<(R, String)> {
     Some((reason, super::group::unwritable(facts, *index, seen)))
 }
 
+/// Whether more NameServers are on their way, while as many respond as did when the cluster was last ready.
+fn adds_name_servers(facts: &Facts<'_>) -> bool {
+    let seen = &facts.observed.name_servers;
+    let previous = facts.previous.filter(|it| holds(&it.conditions, T::Ready));
+    let Some(before) = previous.and_then(|it| it.name_servers.as_ref()) else {
+        return false;
+    };
+    let responding = super::count(seen.responding().count());
+    (before.ready..facts.desired.name_servers.replicas).contains(&responding)
+        && seen.pods.iter().all(|pod| pod.stuck.is_none())
+        && seen.set.as_ref().is_some_and(|set| set.refused.is_none())
+}
+
 /// The pods that are not ready or do not exist, although clients may not notice yet.
 fn unready(facts: &Facts<'_>) -> Option<String> {
-    if let Some(pod) = pods(facts).find(|pod| !pod.is_healthy()) {
+    // NameServers come first among both the pods and the sets.
+    let servers = Some(&facts.observed.name_servers).filter(|_| adds_name_servers(facts));
+    let mut pods = pods(facts).skip(servers.map_or(0, |it| it.pods.len()));
+    if let Some(pod) = pods.find(|pod| !pod.is_healthy()) {
         return Some(format!("pod {} is not ready", pod.name));
     }
-
-    if let Some((name, set, has)) = sets(facts).find(|(_, set, has)| set.lacks_pods(has)) {
+    let mut sets = sets(facts).skip(servers.map_or(0, |it| it.set.iter().count()));
+    if let Some((name, set, has)) = sets.find(|(_, set, has)| set.lacks_pods(has)) {
         let (has, wanted) = (has.len(), set.replicas);
         return Some(format!("{has} of {wanted} pods of {name} exist"));
     }
@@ -338,7 +356,11 @@ fn scaling(facts: &Facts<'_>) -> Option<String> {
             "scaling the controllers from {now} to {controllers}"
         ));
     }
-    let servers = observed.name_servers.pods.len();
+    let servers = if adds_name_servers(facts) {
+        observed.name_servers.responding().count()
+    } else {
+        observed.name_servers.pods.len()
+    };
     let wanted = desired.name_servers.replicas.max(0) as usize;
     (servers != wanted && !desired.hibernated)
         .then(|| format!("scaling the NameServers from {servers} to {wanted}"))
@@ -406,7 +428,10 @@ pub(super) fn degraded(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
             &format!("pod {} is not running", halted.name),
         );
     }
-    if let Some((reason, message)) = full_volume(facts).or_else(|| full_state(facts)) {
+    if let Some((reason, message)) = full_volume(facts)
+        .or_else(|| full_state(facts))
+        .or_else(|| super::needs::fault(facts))
+    {
         return set(Truth::True, reason, &message);
     }
     let late = facts.plan.waits.iter().find(|wait| {

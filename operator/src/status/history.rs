@@ -4,7 +4,7 @@
 //! Times are the controllers' own; how long clients waited is said only where it was measured.
 
 use crate::model::units::time;
-use crate::model::{ElectionSeen, GroupSeen, SyncStateSeen};
+use crate::model::{ElectionSeen, GroupSeen, PodSeen, SyncStateSeen};
 use rmq_operator_api::{BrokerGroupStatus, FailoverRecord};
 
 /// Most moves that are kept.
@@ -32,13 +32,13 @@ pub(super) fn history(
             let lost_at = lost_before(sync, at).unwrap_or(election);
             let cause = lost_at.cause.or(election.cause);
             // A fault is counted as a failover, however gently the controllers have moved the master.
-            let planned = cause.is_none() && (switched || was_evicted(seen, previous, &from));
+            let departure = departure(seen, previous, &from);
+            let planned = cause.is_none() && (switched || departure.is_some());
             count += i64::from(!planned);
             let reason = match cause {
                 Some(cause) => cause.describe(&from),
                 None if switched => "a planned switchover made another member master".to_owned(),
-                None if planned => "the master was evicted and handed over".to_owned(),
-                None => "the master was lost".to_owned(),
+                None => departure.unwrap_or("the master was lost").to_owned(),
             };
             let record = FailoverRecord {
                 group: seen.broker_name.clone(),
@@ -71,15 +71,29 @@ pub(super) fn history(
 /// `transition.op` while an evicted master terminates.
 pub(super) const EVICTION: &str = "Eviction";
 
-/// The pod may be gone by the time its successor is observed; the previous status then remembers the eviction.
-fn was_evicted(seen: &GroupSeen, previous: &BrokerGroupStatus, master: &str) -> bool {
+/// `transition.op` while a master terminates whose pod was deleted.
+pub(super) const HAND_OVER: &str = "HandOver";
+
+/// Whether the group's master is terminating, and hands over first.
+pub(super) fn hands_over(status: &BrokerGroupStatus) -> bool {
+    let transition = status.transition.as_ref();
+    transition.is_some_and(|it| it.op == EVICTION || it.op == HAND_OVER)
+}
+
+/// How the master left, if it was asked to. The controllers cannot tell that from a crash. Its pod may be gone by the
+/// time its successor is observed, and the previous status then remembers it.
+fn departure(seen: &GroupSeen, previous: &BrokerGroupStatus, master: &str) -> Option<&'static str> {
     let transition = previous.transition.as_ref();
-    let noted = transition.is_some_and(|transition| transition.op == EVICTION);
-    (noted && previous.newest_master() == Some(master))
-        || seen
-            .pods
-            .iter()
-            .any(|pod| pod.name == master && pod.evicted)
+    let noted = transition.filter(|_| previous.newest_master() == Some(master));
+    let was_noted = |op: &str| noted.is_some_and(|it| it.op == op);
+    let pod = seen.pods.iter().find(|pod| pod.name == master);
+    if was_noted(EVICTION) || pod.is_some_and(|pod| pod.evicted) {
+        Some("the master was evicted and handed over")
+    } else if was_noted(HAND_OVER) || pod.is_some_and(PodSeen::stops_in_order) {
+        Some("the master was stopped and handed over")
+    } else {
+        None
+    }
 }
 
 /// The election in which nobody could be chosen, right before the one at `at`: the first of them.

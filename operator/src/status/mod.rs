@@ -14,6 +14,7 @@ mod history;
 mod kstatus;
 mod migration;
 mod moves;
+mod needs;
 mod nodes;
 mod replication;
 mod restore;

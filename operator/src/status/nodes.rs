@@ -31,7 +31,15 @@ pub(super) fn lost(facts: &Facts<'_>) -> Option<String> {
             nodes.entry(&node.name).or_default().push(&pod.name);
         }
     }
-    let first = nodes.keys().next()?;
+    let alive = facts.observed.responding_nodes();
+    let Some(first) = nodes.keys().copied().find(|node| !alive.contains(*node)) else {
+        let first = nodes.keys().next()?;
+        return Some(format!(
+            "Kubernetes has lost contact with node {first}, but servers on it respond. Repair its kubelet or its link \
+             to the API server, and do not taint it as out of service while it runs"
+        ));
+    };
+    nodes.retain(|node, _| !alive.contains(*node));
     let list: Vec<String> = nodes
         .iter()
         .map(|(node, pods)| format!("node {node} is lost, with {}", pods.join(", ")))

@@ -1,6 +1,7 @@
 //! The condition `Secured`.
 //!
-//! **Invariant:** it is true only while every pod denies requests without credentials.
+//! **Invariant:** it is true only while every pod denies requests without credentials, and no Secret that
+//! this depends on is lost.
 
 use super::Facts;
 use super::conditions::{Conditions, Truth};
@@ -10,14 +11,18 @@ use rmq_operator_api::{AccessControl, ConditionReason as R, ConditionType, LinkS
 pub(super) fn condition(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let seen = &facts.observed.security;
     let (stage, transition) = (seen.status.stage, seen.transition());
-    let is_enforced =
-        stage.access_control == AccessControl::Enforced && seen.status.verified && !seen.rolling;
+    let is_enforced = stage.access_control == AccessControl::Enforced
+        && seen.status.verified
+        && !seen.rolling
+        && seen.loss().is_none();
     let (reason, message) = match (&seen.obstacle, &transition) {
         _ if is_enforced => (
             R::Enforced,
             "clients need credentials, and servers authenticate each other",
         ),
-        (Some(Obstacle::Secret(why)), _) => (R::SecretUnavailable, why.as_str()),
+        (Some(Obstacle::Secret(why) | Obstacle::Lost(why) | Obstacle::LostCa(why)), _) => {
+            (R::SecretUnavailable, why.as_str())
+        }
         (Some(image @ Obstacle::UnsupportedImage), _) => (R::UnsupportedImage, image.message()),
         (Some(Obstacle::Waiting(why)), Some(_)) | (None, Some(why)) => {
             (R::Transitioning, why.as_str())

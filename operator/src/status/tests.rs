@@ -8,6 +8,7 @@ mod kstatus;
 mod lacks;
 mod migrations;
 mod moves;
+mod words;
 mod zones;
 
 use super::*;

@@ -22,6 +22,7 @@ fn pause(version: u64) -> Change {
         cluster_generation: 1,
         version,
         queues: QueueCounts::new(),
+        drains: Vec::new(),
     }
 }
 
@@ -46,6 +47,9 @@ fn changes() -> Vec<Change> {
                 to: text(),
             },
             Change::GiveUpArchive { url: text() },
+            Change::ReplaceCa {
+                trusted: [text()].into(),
+            },
             Change::SkipDrain {
                 broker: name(),
                 deletes_volumes: extent > 1,

@@ -78,6 +78,15 @@ pub(super) enum Blocker {
         class: String,
         why: String,
     },
+    #[error(
+        "the temporary member has the only free node of zone {zone}, so member {ordinal} would return to a zone that \
+         it shares. {remedy}"
+    )]
+    ZoneHeld {
+        remedy: RoomRemedy,
+        ordinal: i32,
+        zone: String,
+    },
     #[error("member {0} was master, and may still have clients")]
     FormerMaster(i32),
     #[error("no other member is in sync and on a schedulable node")]

@@ -50,8 +50,10 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: 
         Next::Wait(blocker) => {
             // A requested replacement frees the very storage that the driver may lack.
             let is_requested = seen.pods.iter().any(|pod| pod.replace_asked);
-            let lacks_room = matches!(blocker, Blocker::CannotRun { .. })
-                || (is_requested && matches!(blocker, Blocker::NoVolume(_)));
+            let lacks_room = matches!(
+                blocker,
+                Blocker::CannotRun { .. } | Blocker::ZoneHeld { .. }
+            ) || (is_requested && matches!(blocker, Blocker::NoVolume(_)));
             if lacks_room
                 && !is_in_place
                 && let Some(change) = Change::move_in_place(seen, wanted)
@@ -180,7 +182,9 @@ impl Move<'_> {
             if seen.temporary_ordinal().is_none() && !self.is_in_place {
                 return self.add_temporary(pod);
             }
-            let blocker = self.copy_blocker(pod.ordinal);
+            let blocker = self
+                .zone_blocker(pod)
+                .or_else(|| self.copy_blocker(pod.ordinal));
             if let Some(blocker) = blocker.or_else(|| self.schedule_blocker(pod)) {
                 return Next::Wait(blocker);
             }
@@ -246,8 +250,13 @@ impl Move<'_> {
         // It may occupy the node or the quota that the last member needs.
         let is_unschedulable = |pod: &PodSeen| pod.is_broken() && pod.node.is_none();
         let is_refused = |at| seen.pod(at).is_none() && seen.why_not_running(at).is_some();
-        let is_in_the_way =
-            is_empty || seen.pods.iter().any(is_unschedulable) || (0..=ordinal).any(is_refused);
+        let is_in_the_way = is_empty
+            || seen.pods.iter().any(is_unschedulable)
+            || (0..=ordinal).any(is_refused)
+            || self
+                .remaining
+                .iter()
+                .any(|pod| self.zone_blocker(pod).is_some());
         (is_dispensable && is_useless) || (self.is_in_place && is_in_the_way)
     }
 
@@ -330,6 +339,22 @@ impl Move<'_> {
         })
     }
 
+    fn room_remedy(&self) -> RoomRemedy {
+        match Change::move_in_place(self.seen, self.wanted) {
+            Some(_) if !self.is_in_place => RoomRemedy::RoomOrInPlace,
+            _ => RoomRemedy::RoomOnly,
+        }
+    }
+
+    /// Why a replacement would not take the member to a free zone.
+    fn zone_blocker(&self, pod: &PodSeen) -> Option<Blocker> {
+        Some(Blocker::ZoneHeld {
+            zone: self.seen.zone_held_from(pod, self.wanted)?.clone(),
+            ordinal: pod.ordinal,
+            remedy: self.room_remedy(),
+        })
+    }
+
     /// Why the other members cannot do without member `leaving` yet.
     fn copy_blocker(&self, leaving: i32) -> Option<Blocker> {
         let Self { seen, wanted, .. } = *self;
@@ -343,12 +368,8 @@ impl Move<'_> {
         }
         if let Some(why) = seen.why_not_running(ordinal) {
             let class = wanted.storage.class.as_deref().unwrap_or("(default)");
-            let remedy = match Change::move_in_place(seen, wanted) {
-                Some(_) if !self.is_in_place => RoomRemedy::RoomOrInPlace,
-                _ => RoomRemedy::RoomOnly,
-            };
             return Some(Blocker::CannotRun {
-                remedy,
+                remedy: self.room_remedy(),
                 ordinal,
                 class: class.to_owned(),
                 why: why.to_owned(),

@@ -447,6 +447,7 @@ fn under_quota(run: &mut Run) -> Plan {
     let mut last = Plan::default();
     for _ in 0..60 {
         let before = run.volumes();
+        let pods = run.group().pods.clone();
         run.world.settle(&run.desired, 5_000);
         let group = run.group();
         let is_exceeded = group
@@ -463,6 +464,11 @@ fn under_quota(run: &mut Run) -> Plan {
             .retain(|pod| group.volumes.contains_key(&pod.ordinal));
         if let Some(set) = &mut group.set {
             set.refused = is_exceeded.then(|| "exceeded quota".to_owned());
+            // A StatefulSet that cannot create a pod does not get as far as deleting one.
+            let surplus = pods.into_iter().filter(|pod| pod.ordinal >= set.replicas);
+            group
+                .pods
+                .extend(surplus.filter(|pod| is_exceeded && !pod.deleting));
         }
         last = plan(&run.world.observed, &run.desired, run.world.now);
         for step in &last.steps {
@@ -485,4 +491,42 @@ fn a_quota_with_room_for_only_the_end_state_is_overcome_as_the_status_advises() 
     run.world.observed.cluster.consent = consent(1, &stopped.confirmations[0].token);
     assert!(under_quota(&mut run).is_idle());
     run.finish();
+}
+
+/// A pair in zone `a`, whose replica is being replaced while its temporary member runs in zone `b`.
+fn replacing_towards_a_free_zone(spare_zones: &[&str]) -> Run {
+    let mut run = Run::of(PAIR);
+    run.world.observed.cluster.consent = consent(1, "");
+    let replica = member(&mut run.world, 1);
+    replica.replace_asked = true;
+    replica.spare_zones = Some(spare_zones.iter().map(ToString::to_string).collect());
+    assert!((0..10).any(|_| {
+        run.pass(usize::MAX);
+        run.group().pods.len() == 3
+    }));
+    for (pod, zone) in run.group().pods.iter_mut().zip(["a", "a", "b"]) {
+        pod.zone = Some(zone.to_owned());
+    }
+    run
+}
+
+#[test]
+fn a_replacement_does_not_return_to_a_shared_zone_while_its_temporary_member_holds_the_free_one() {
+    let mut run = replacing_towards_a_free_zone(&["a"]);
+    let old = run.volumes();
+    run.waits_for(30, "the only free node of zone b");
+    assert_eq!(run.volumes(), old);
+    let token = run.pass(0).confirmations.remove(0).token;
+    run.world.observed.cluster.consent = consent(1, &token);
+    run.least = 1;
+    run.finish();
+    let position = |words: &str| texts(&run.steps).iter().position(|it| it.contains(words));
+    assert!(position("end the move").unwrap() < position("replace the volume").unwrap());
+}
+
+#[test]
+fn a_replacement_keeps_its_copies_if_a_free_zone_has_another_node() {
+    for zone in ["b", "c"] {
+        replacing_towards_a_free_zone(&[zone]).finish();
+    }
 }

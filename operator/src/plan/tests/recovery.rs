@@ -72,6 +72,17 @@ fn a_move_keeps_the_zones() {
 }
 
 #[test]
+fn a_replaced_member_that_shares_its_zone_goes_to_a_free_one() {
+    for (replicas, zones) in [(1, 1), (2, 2)] {
+        let mut life = Life::new(manifest(replicas), zones);
+        life.zones.count += 1;
+        life.group().pods.last_mut().unwrap().replace_asked = true;
+        life.comes_to_rest();
+        assert!(life.zones.are_promised);
+    }
+}
+
+#[test]
 fn a_learner_may_become_a_replica_or_the_reverse_at_any_step_of_a_move() {
     for (from, to) in [(0, 1), (1, 0)] {
         let mut life = Life::new(

@@ -586,6 +586,7 @@ impl World {
                 }
             }
             Step::RestartPod { component, uid, .. } => self.restart(*component, uid),
+            Step::RemovePod { component, pod } => self.restart(*component, &pod.uid),
             Step::StopGroup { group, uid } => {
                 if let Some(group) = self.observed.groups.get_mut(group)
                     && group.set.as_ref().is_some_and(|set| set.uid == *uid)

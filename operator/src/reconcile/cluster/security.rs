@@ -5,7 +5,7 @@
 //!
 //! **Invariant:** templates are built only from a stage that is stored in the status.
 
-use crate::execute::Executor;
+use crate::execute::{Executor, StepError};
 use crate::live::objects::ClusterHandle;
 use crate::live::servers::Servers;
 use crate::model::{Desired, Observed, Obstacle, SecuritySeen};
@@ -42,7 +42,10 @@ async fn reconcile_secrets(handle: ClusterHandle<'_>, desired: &Desired, observe
     // No watch reports a Secret, so no other reconcile would follow from the write.
     add_secrets(handle, &mut observed.security).await;
     if let Some(failure) = execution.failed_changes().next() {
-        observed.security.obstacle = Some(Obstacle::Secret(failure.error.to_string()));
+        observed.security.obstacle = Some(match &failure.error {
+            StepError::Secret(error) => error.into(),
+            error => Obstacle::Secret(error.to_string()),
+        });
     }
 }
 

@@ -147,7 +147,7 @@ impl Order {
             return Ok(Some(format!("{} is not ready", host.broker)));
         }
         let version = status.version;
-        let request = pause_request(topic, cluster_generation, version, &wanted);
+        let request = pause_request(topic, hosts, cluster_generation, version, &wanted);
         match admin.change_order(name, &wanted, request.is_none()).await {
             Err(pause @ OrderError::NeedsPause) => {
                 self.request = request;
@@ -175,6 +175,7 @@ impl Order {
 /// The confirmation that a change from this version of the list to `wanted` lacks, if it pauses producers.
 fn pause_request(
     topic: &Topic,
+    hosts: &[Host],
     cluster_generation: i64,
     version: u64,
     wanted: &QueueCounts,
@@ -185,6 +186,10 @@ fn pause_request(
         cluster_generation,
         version,
         queues: wanted.clone(),
+        drains: hosts
+            .iter()
+            .filter_map(|it| Some(it.cordoned_since?.millis()))
+            .collect(),
     };
     let may_pause = topic.spec.allow_pause == Some(true)
         || topic.annotations().get(ANNOTATION_ALLOW_PAUSE) == Some(&version.to_string())
@@ -212,6 +217,7 @@ pub(crate) fn foresee(
         topic.spec.managed == ManagedMode::Full && topic.spec.keep_order != Some(false);
     pause_request(
         topic,
+        hosts,
         cluster_generation,
         order.version.cast_unsigned(),
         &wanted,
@@ -262,6 +268,7 @@ mod tests {
                 broker: format!("broker-{index}"),
                 address: None,
                 leaves: leaving.contains(&index),
+                cordoned_since: None,
             });
             let spec = topic(json!({"cluster": "c", "groups": chosen})).spec;
             wanted_list(&hosts, &spec, &list(&[0, 1]))
@@ -285,6 +292,7 @@ mod tests {
             broker: format!("broker-{index}"),
             address: None,
             leaves: false,
+            cordoned_since: None,
         });
         assert_eq!(foresee(&topic, &topic, &hosts, 5), None);
         hosts[1].leaves = true;
@@ -292,11 +300,33 @@ mod tests {
         topic
             .annotations_mut()
             .insert("rocketmq.rs/confirm".to_owned(), token);
-        assert_eq!(pause_request(&topic, 6, 3, &list(&[0])), None);
-        assert!(pause_request(&topic, 6, 4, &list(&[0])).is_some());
-        assert!(pause_request(&topic, 6, 3, &list(&[1])).is_some());
+        assert_eq!(pause_request(&topic, &hosts, 6, 3, &list(&[0])), None);
+        assert!(pause_request(&topic, &hosts, 6, 4, &list(&[0])).is_some());
+        assert!(pause_request(&topic, &hosts, 6, 3, &list(&[1])).is_some());
         // The cluster's edit was reverted, and is made again.
-        assert!(pause_request(&topic, 8, 3, &list(&[0])).is_some());
+        assert!(pause_request(&topic, &hosts, 8, 3, &list(&[0])).is_some());
+    }
+
+    #[test]
+    fn a_token_that_is_added_after_its_drain_was_called_off_approves_no_other_drain() {
+        let mut topic = topic(json!({"cluster": "c"}));
+        topic.metadata.uid = Some("uid".to_owned());
+        let request = |topic: &Topic, since| {
+            let drained = Host {
+                index: 1,
+                broker: "broker-1".to_owned(),
+                address: None,
+                leaves: true,
+                cordoned_since: Some(rmq_types::Timestamp::from_millis(since)),
+            };
+            pause_request(topic, &[drained], 1, 3, &list(&[0]))
+        };
+        let token = request(&topic, 1_000).unwrap().token;
+        topic
+            .annotations_mut()
+            .insert("rocketmq.rs/confirm".to_owned(), token);
+        assert_eq!(request(&topic, 1_000), None);
+        assert!(request(&topic, 60_000).is_some());
     }
 
     #[test]

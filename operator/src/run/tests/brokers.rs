@@ -283,8 +283,12 @@ impl Scene {
         let name = format!("data-{group}-0");
         claim["metadata"]["name"] = json!(name);
         claim["status"] = json!({"phase": "Bound"});
-        self.world
-            .put(&path(Kind::PersistentVolumeClaim, &name), claim);
+        let at = path(Kind::PersistentVolumeClaim, &name);
+        // A StatefulSet takes a claim that exists as it is.
+        if let Some(kept) = self.world.objects.get(&at) {
+            claim["spec"] = kept["spec"].clone();
+        }
+        self.world.put(&at, claim);
     }
 
     /// One pass of a new operator that ends after `writes_max` writes; what it wrote, or none at rest.

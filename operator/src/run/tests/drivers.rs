@@ -231,3 +231,51 @@ async fn the_plan_warns_of_a_class_that_binds_before_the_pod_has_a_node() {
         assert_eq!(how.contains("binds Immediate"), warns, "{how}");
     }
 }
+
+/// Group 1 is removed, the storage is edited, and the group returns. The volume of group 0 already has the `spec`
+/// that the edit asks for. With `is_recorded` false, an earlier operator has removed the group.
+async fn after_return(storage: Value, spec: Value, is_recorded: bool) -> Scene {
+    let mut scene = Scene::with_storage(json!({"class": "standard", "size": "20Gi"})).await;
+    scene.put_class(true);
+    let fast = "/apis/storage.k8s.io/v1/storageclasses/fast";
+    scene.world.put(fast, json!({"provisioner": "disk"}));
+    scene.world.edit(&json!({"brokers": {"groups": 1}}));
+    scene.settle().await;
+    if !is_recorded {
+        let kept = path(Kind::PersistentVolumeClaim, "data-shop-broker-1-0");
+        let erased = json!({"metadata": {"annotations": {"rocketmq.rs/made-for": null}}});
+        scene.world.put(&kept, erased);
+    }
+    scene.world.put(&claim_path(), json!({"spec": spec}));
+    scene.edit_storage(storage).await;
+    scene.assert_storage("AsRequested", "");
+    scene.world.edit(&json!({"brokers": {"groups": 2}}));
+    scene.settle().await;
+    assert!(scene.brokers[1].takes_sends());
+    scene
+}
+
+#[tokio::test]
+async fn a_removed_group_that_returns_after_a_change_of_class_or_size_moves() {
+    let fast = json!({"storageClassName": "fast"});
+    let small = json!({"resources": {"requests": {"storage": "10Gi"}}});
+    for (storage, spec, is_recorded) in [
+        (json!({"class": "fast"}), fast.clone(), true),
+        (json!({"class": "fast"}), fast, false),
+        (json!({"size": "10Gi"}), small, true),
+    ] {
+        let scene = after_return(storage, spec, is_recorded).await;
+        scene.assert_storage("Moving", "moving broker-1");
+    }
+}
+
+#[tokio::test]
+async fn a_removed_group_that_returns_to_the_default_class_that_it_has_stays() {
+    for is_recorded in [true, false] {
+        let mut scene = after_return(json!({"class": null}), json!({}), is_recorded).await;
+        scene.assert_storage("AsRequested", "");
+        scene.put_class(false);
+        scene.settle().await;
+        scene.assert_storage("AsRequested", "");
+    }
+}

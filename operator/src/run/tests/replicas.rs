@@ -26,6 +26,8 @@ struct Group {
     master: usize,
     switchovers: u32,
     fenced: bool,
+    /// Whether the master has begun to stop, so that it takes part in no switchover.
+    is_stopping: bool,
     controller: Broker,
 }
 
@@ -54,6 +56,7 @@ impl Group {
     fn answer(&mut self, member: Option<usize>, request: &Command) -> Command {
         let done = Command::success(request.opaque);
         match (member, request.code) {
+            (Some(_), FENCE_WRITES) if self.is_stopping => Command::response(request.opaque, 1),
             (Some(_), FENCE_WRITES) => {
                 self.fenced = true;
                 done.with_ext("fencedOffset", "0")
@@ -282,4 +285,38 @@ async fn a_master_that_alone_has_everything_gets_the_file_of_a_learner_once_anot
     scene.settle().await;
     assert_eq!(scene.group.master, 0);
     assert!(scene.file(2).contains("asyncLearner=true"));
+}
+
+#[tokio::test]
+async fn a_switchover_that_an_eviction_overtakes_is_no_rejected_configuration() {
+    let mut scene = Scene::running().await;
+    scene.group.is_stopping = true;
+    let asked = json!({"metadata": {"annotations": {"rocketmq.rs/promote": "1"}}});
+    scene.world.put(&path(Kind::Pod, "shop-broker-0-1"), asked);
+    scene.pass(usize::MAX).await;
+    let group = &scene.world.objects[&path(Kind::BrokerGroup, "shop-broker-0")];
+    let transition = &group["status"]["transition"];
+    assert_eq!(transition["op"], "Switchover");
+    assert_ne!(transition["reason"], transition["step"], "it has failed");
+    assert!(!scene.world.has_warned("ConfigRejected"));
+}
+
+#[tokio::test]
+async fn a_refused_label_is_a_rejection_only_if_its_pod_stays() {
+    for stays in [true, false] {
+        let mut scene = Scene::running().await;
+        scene.world.invalid = Some("/metadata/labels/rocketmq.rs~1role");
+        let deleted = (!stays).then_some("2026-01-01T00:00:00Z");
+        let labels = json!({"rocketmq.rs/role": "master"});
+        let pod = json!({"metadata": {"deletionTimestamp": deleted, "labels": labels}});
+        scene.world.put(&path(Kind::Pod, "shop-broker-0-1"), pod);
+        let (client, server) = mock::pair();
+        let context = context(client, &scene.world);
+        let cluster = context.stores.cluster("mq", "shop").unwrap();
+        let work = Box::pin(async {
+            cluster.reconcile(&context).await.map(drop).unwrap_err();
+        });
+        serve_all(&mut scene.world, server, usize::MAX, work).await;
+        assert_eq!(scene.world.has_warned("ConfigRejected"), stays);
+    }
 }

@@ -1,5 +1,7 @@
 //! Stages and certificates, against one NameServer pod that makes real handshakes.
 
+mod losses;
+
 use super::*;
 use crate::build::{Build, GroupFacts};
 use crate::live::objects::ClusterHandle;

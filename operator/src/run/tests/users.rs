@@ -195,3 +195,16 @@ async fn a_users_quota_follows_its_spec_and_an_invalid_one_changes_nothing() {
     rig.edit::<User>(json!({"spec": {"quota": null}})).await;
     assert_eq!(topics(&rig), None);
 }
+
+#[tokio::test]
+async fn a_lost_secret_with_a_generated_password_returns_with_a_warning() {
+    let mut rig = Rig::with_user(&json!({"cluster": "shop"})).await;
+    assert!(!rig.world.has_warned("SecretLost"));
+    let mut secrets = rig.world.objects.keys();
+    let at = secrets.find(|at| at.contains("/secrets/shop-user-"));
+    let at = at.unwrap().clone();
+    rig.world.delete(&at);
+    rig.edit::<User>(json!({})).await;
+    assert!(rig.world.objects.contains_key(&at));
+    assert!(rig.world.has_warned("SecretLost"));
+}

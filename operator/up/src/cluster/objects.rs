@@ -83,6 +83,7 @@ impl LocalCluster {
                 broker,
                 address: master.map(|master| master.address.clone()),
                 leaves: false,
+                cordoned_since: None,
             }
         };
         Ok(LocalBrokers {

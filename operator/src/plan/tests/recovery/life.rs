@@ -199,7 +199,7 @@ impl Life {
 /// A scheduler that honours the spread, and otherwise chooses the worst zone.
 #[derive(Clone)]
 pub(super) struct Zones {
-    count: usize,
+    pub(super) count: usize,
     /// By the UID of the volume.
     of_volumes: BTreeMap<String, usize>,
     /// The member that the spread leaves out.
@@ -246,7 +246,7 @@ impl Zones {
         let has_begun = self.uncounted.is_some() && group.set.is_some();
         let temporary = group
             .temporary
-            .filter(|it| has_begun || it.shares_zone(&named));
+            .filter(|it| has_begun || it.misleads_spread(&named));
         self.uncounted = temporary.map(|it| it.ordinal);
     }
 

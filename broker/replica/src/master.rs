@@ -200,6 +200,8 @@ pub struct Master {
     pub(crate) rule: AckRule,
     /// What elections rely on; `rule` may be stricter.
     pub(crate) elected_rule: AckRule,
+    /// What was acknowledged up to here may be held by fewer members than `rule` asks for.
+    pub(crate) rule_since: CommitLogOffset,
     pub(crate) me: BrokerId,
     pub(crate) registered: BTreeSet<BrokerId>,
     pub(crate) epochs: Epochs,
@@ -236,6 +238,7 @@ impl Master {
         Some(Self {
             rule: options.rule.at_least(promotion.rule_at_least),
             elected_rule: promotion.rule_at_least,
+            rule_since: epoch.start,
             vouchers: BTreeMap::new(),
             options,
             me: promotion.me,
@@ -255,6 +258,20 @@ impl Master {
             batches: true,
             epochs,
         })
+    }
+
+    /// Takes another rule and another minimum, and returns whether that changed anything. The rule stays at least the
+    /// one that elections rely on. A change to or from [`AckRule::Async`] waits for the next epoch, because it also
+    /// changes what readers see.
+    pub fn require(&mut self, rule: AckRule, min_in_sync: usize) -> bool {
+        let before = (self.rule, self.options.min_in_sync);
+        let rule = rule.at_least(self.elected_rule);
+        if rule != self.rule && rule != AckRule::Async && self.rule != AckRule::Async {
+            self.rule = rule;
+            self.rule_since = self.acknowledged.max(self.epoch.start);
+        }
+        self.options.min_in_sync = min_in_sync;
+        before != (self.rule, min_in_sync)
     }
 
     /// The epoch.

@@ -329,7 +329,7 @@ impl Master {
     pub(crate) fn lost_bytes(&self, follower: &Follower) -> bool {
         let acknowledged = self.acknowledged();
         let lacks = follower.in_transfer && follower.acked < Some(acknowledged);
-        lacks && acknowledged > self.epoch.start && self.held() < acknowledged
+        lacks && acknowledged > self.rule_since && self.held() < acknowledged
     }
 
     /// One that left because it fell silent may still hold all that is acknowledged: it has to catch up

@@ -52,6 +52,9 @@ pub(super) fn apply(shared: &Shared, call: &Call<'_>, text: &[u8]) -> Answer {
     let tuning = tuning::of_store(&shared.settings.get()).map_err(Failure::system)?;
     shared.store.retune(tuning);
     shared.apply_damage_policy();
+    if let Some(replication) = shared.role.member() {
+        replication.wake.notify_one();
+    }
     shared.each_subsystem(|it| it.settings_changed());
     Ok(success())
 }

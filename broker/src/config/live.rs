@@ -142,6 +142,9 @@ fn check_together(next: &Settings) -> Result<(), UpdateError> {
     parse_addresses(&next.namesrv_addr).map_err(UpdateError::Syntax)?;
     delete_hours(&next.delete_when).map_err(UpdateError::Syntax)?;
     super::migrate::check(next).map_err(UpdateError::Syntax)?;
+    if !next.enable_controller_mode {
+        super::check_group(next).map_err(|error| UpdateError::Syntax(error.to_string()))?;
+    }
     Ok(())
 }
 

@@ -135,8 +135,8 @@ settings! {
     Restart sync_broker_metadata_period: Int<100, 600_000> = int(5000), "syncBrokerMetadataPeriod", "Milliseconds between requests for the group's member list.";
     Restart sync_controller_metadata_period: Int<100, 600_000> = int(10_000), "syncControllerMetadataPeriod", "Milliseconds between DNS lookups of the controllers' addresses.";
     Restart broker_election_priority: Int<0, 2_147_483_647> = int(2_147_483_647), "brokerElectionPriority", "Election priority; among equally suitable brokers, the lowest value wins.";
-    Restart in_sync_replicas: Int<1, 64> = int(1), "inSyncReplicas", "Number of brokers, including the master, that must hold a message before it is acknowledged.";
-    Restart min_in_sync_replicas: Int<1, 64> = int(1), "minInSyncReplicas", "Sends are refused when fewer brokers than this are in sync.";
+    Live in_sync_replicas: Int<1, 64> = int(1), "inSyncReplicas", "Number of brokers, including the master, that must hold a message before it is acknowledged. A change between acknowledging alone and waiting for replicas takes effect with the next master.";
+    Live min_in_sync_replicas: Int<1, 64> = int(1), "minInSyncReplicas", "Sends are refused when fewer brokers than this are in sync.";
     Live expected_members: Int<0, 64> = int(0), "expectedMembers", "Number of members in the group, including learners; the first election waits for that many. 0 means unknown.";
     Restart all_ack_in_sync_state_set: bool = false, "allAckInSyncStateSet", "Whether every in-sync broker must hold a message before it is acknowledged.";
     Live slave_timeout: Millis = int(3000), "slaveTimeout", "Milliseconds that a send waits for replicas. A master that makes no progress for this long, and for at least 3 s, is replaced.";

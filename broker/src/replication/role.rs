@@ -182,8 +182,8 @@ fn lead(
         set_epoch: view.set_epoch,
         rule_at_least: view.rule,
     };
-    let rule = replication.options.master.rule.at_least(view.rule);
-    let options = replication.options.master;
+    let options = replication.options.master_now(&shared.settings.get());
+    let rule = options.rule.at_least(view.rule);
     let now = replication.now();
     let master = Master::promote(options, promotion, epochs, confirmed, now);
     let mut master = master.ok_or(RoleError::NotLast)?;

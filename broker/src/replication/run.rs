@@ -74,6 +74,7 @@ async fn run(shared: Arc<Shared>, replication: Arc<Replication>, mut tasks: Join
         membership::maintain(&shared, &replication);
         role::follow_view(&shared, &replication);
         migration::serve_if_promoted(&shared, &replication);
+        follow_settings(&shared, &replication);
         lead(&replication);
         replication.lift_fence(&shared);
         let epoch = replication.epoch();
@@ -132,6 +133,17 @@ impl Pace {
             self.next = now + pause.clamp(REDIAL_MIN, REDIAL_MAX);
         }
         due
+    }
+}
+
+/// Gives a master the keys that change at run time. This thread also promotes, so no change falls between two roles.
+fn follow_settings(shared: &Arc<Shared>, replication: &Replication) {
+    let options = replication.options.master_now(&shared.settings.get());
+    let changed =
+        replication.with_master(|master, _| master.require(options.rule, options.min_in_sync));
+    if changed == Some(true) {
+        replication.release_on_worker(shared);
+        replication.beat.notify_one();
     }
 }
 

@@ -88,7 +88,7 @@ pub(crate) fn standing(shared: &Shared) -> Option<Standing> {
             ("replica", linked, replica.behind(), Vec::new())
         }
     };
-    let options = &replication.options;
+    let options = replication.options.master_now(&settings);
     let rule = view.map_or(AckRule::Async, |view| view.rule);
     let lagging = state.membership.directive().and_then(|one| one.lagging);
     let lagging = lagging.unwrap_or_default();
@@ -111,9 +111,9 @@ pub(crate) fn standing(shared: &Shared) -> Option<Standing> {
         behind,
         reads,
         members: state.members.len().max(1),
-        min_in_sync: options.master.min_in_sync,
-        learner: options.learner,
-        rule: options.master.rule.at_least(rule),
+        min_in_sync: options.min_in_sync,
+        learner: replication.options.learner,
+        rule: options.rule.at_least(rule),
     })
 }
 

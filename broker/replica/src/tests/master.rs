@@ -92,6 +92,34 @@ fn a_send_that_waits_is_not_acknowledged_by_fewer_members_than_min_in_sync() {
 }
 
 #[test]
+fn a_stricter_rule_holds_for_the_next_send_and_blames_no_replica_for_earlier_ones() {
+    let mut master = master(options(AckRule::Quorum(2)), &[1, 2, 3]);
+    lease(&mut master, 0);
+    grow(&mut master, 200);
+    follow(&mut master, 0, 2, 200);
+    follow(&mut master, 0, 3, 150);
+    assert_eq!(master.acknowledge(at(1)), offset(200));
+    assert!(master.require(AckRule::Quorum(3), 3));
+    assert_eq!(proposal(&mut master, 2), None);
+    assert_eq!(master.admit(at(2)), Ok(()));
+    grow(&mut master, 300);
+    master.acked(at(3), LinkId(2), offset(300)).unwrap();
+    assert_eq!(master.acknowledge(at(3)), offset(200));
+    master.acked(at(4), LinkId(3), offset(300)).unwrap();
+    assert_eq!(master.acknowledge(at(4)), offset(300));
+}
+
+#[test]
+fn a_master_that_waits_for_replicas_goes_on_waiting_until_its_epoch_ends() {
+    let mut master = master(options(AckRule::Quorum(2)), &[1, 2]);
+    lease(&mut master, 0);
+    follow(&mut master, 0, 2, 100);
+    grow(&mut master, 200);
+    assert!(!master.require(AckRule::Async, 1));
+    assert_eq!(master.acknowledge(at(1)), offset(100));
+}
+
+#[test]
 fn messages_of_earlier_epochs_are_acknowledged_only_with_the_epochs_own_beginning() {
     let mut master = master(options(AckRule::Quorum(2)), &[1, 2, 3]);
     lease(&mut master, 0);

@@ -14,6 +14,7 @@ const LINK_GRACE_MILLIS: u64 = 1000;
 /// How this broker works as master and as replica.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
+    /// As they were at the start; see [`Self::master_now`].
     pub(crate) master: MasterOptions,
     pub(crate) replica: ReplicaOptions,
     /// Never in the set.
@@ -48,11 +49,9 @@ impl Options {
         let sync_flush = settings.flush_disk_type == FlushDiskType::Sync;
         let idle_max = millis(settings.ha_housekeeping_interval.get());
         let heartbeat = millis(settings.ha_send_heartbeat_interval.get());
-        // Bounded by 64.
-        let copies = settings.in_sync_replicas.get() as u32;
         let master = MasterOptions {
-            rule: AckRule::from_java(copies, settings.all_ack_in_sync_state_set),
-            min_in_sync: settings.min_in_sync_replicas.get() as usize,
+            rule: rule(settings),
+            min_in_sync: min_in_sync(settings),
             lag_time_max: millis(settings.ha_max_time_slave_not_catchup.get()),
             link_grace: LINK_GRACE_MILLIS,
             idle_max,
@@ -97,6 +96,15 @@ impl Options {
         }
     }
 
+    /// A master's options, with the keys that change at run time.
+    pub(crate) fn master_now(&self, settings: &Settings) -> MasterOptions {
+        MasterOptions {
+            rule: rule(settings),
+            min_in_sync: min_in_sync(settings),
+            ..self.master
+        }
+    }
+
     /// When a reader is sent to a replica.
     pub(crate) fn routing(&self, settings: &Settings, slow_bytes: u64) -> RoutingOptions {
         RoutingOptions {
@@ -107,4 +115,14 @@ impl Options {
             lag_time_max: self.master.lag_time_max,
         }
     }
+}
+
+fn rule(settings: &Settings) -> AckRule {
+    // Bounded by 64.
+    let copies = settings.in_sync_replicas.get() as u32;
+    AckRule::from_java(copies, settings.all_ack_in_sync_state_set)
+}
+
+fn min_in_sync(settings: &Settings) -> usize {
+    settings.min_in_sync_replicas.get() as usize
 }

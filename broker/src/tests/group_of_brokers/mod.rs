@@ -19,6 +19,7 @@ mod load;
 mod losses;
 mod lost_tables;
 mod migrating;
+mod minimum;
 mod peer_tls;
 mod pop_handover;
 mod popping;

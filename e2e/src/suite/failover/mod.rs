@@ -8,6 +8,7 @@
 
 pub(super) mod java;
 mod java_controller;
+mod minimum;
 mod mixed;
 mod mqadmin;
 pub(super) mod network;
@@ -55,6 +56,10 @@ pub(super) const CASES: &[(&str, Play)] = &[
     (
         "a reader far behind is served by a replica until it is near the end",
         |run, _| run.read_from_replica(),
+    ),
+    (
+        "in a group of its own, a master without replicas follows its minimum without a restart",
+        |_, _| minimum::lowered_and_raised(),
     ),
 ];
 const VERDICT: &str = "nothing that was acknowledged is lost, and there never were two masters";

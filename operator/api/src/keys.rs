@@ -45,6 +45,8 @@ pub const ANNOTATION_VOLUME_USE: &str = "rocketmq.rs/volume-use";
 pub const ANNOTATION_SHARED_FOLDER: &str = "rocketmq.rs/shared-folder";
 /// Annotation of a pod template during a move, written by the operator: the revision that it stands for, as JSON.
 pub const ANNOTATION_BASE_REVISION: &str = "rocketmq.rs/base-revision";
+/// Annotation of a StatefulSet that creates its pods from an earlier template while a rollout has halted.
+pub const ANNOTATION_FALLBACK: &str = "rocketmq.rs/fallback";
 /// Annotation of a PVC, written by the operator: the class and size that the manifest had for it, as JSON.
 pub const ANNOTATION_MADE_FOR: &str = "rocketmq.rs/made-for";
 /// Annotation of the NameServers' Service, written by the operator: the UID of a pod that it has replaced.

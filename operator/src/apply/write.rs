@@ -110,16 +110,22 @@ impl Writer {
 
     /// As [`Self::is_same`], for a kind that no watch caches.
     pub async fn is_applied(&self, namespace: &str, object: &Object) -> Result<bool, ApplyError> {
-        let Some(live) = self.fetch(namespace, object).await? else {
+        let Some(live) = self.fetch(namespace, object.kind, &object.name).await? else {
             return Ok(false);
         };
         check_owner(object, &live)?;
         Ok(self.is_same(namespace, object, &live))
     }
 
-    async fn fetch(&self, namespace: &str, object: &Object) -> Result<Option<Value>, ApplyError> {
-        let api = self.api(object.kind, namespace);
-        let found = within(object.kind, &object.name, api.get_opt(&object.name)).await?;
+    /// Reads an object that no watch caches.
+    pub async fn fetch(
+        &self,
+        namespace: &str,
+        kind: Kind,
+        name: &str,
+    ) -> Result<Option<Value>, ApplyError> {
+        let api = self.api(kind, namespace);
+        let found = within(kind, name, api.get_opt(name)).await?;
         Ok(found.map(|found| serde_json::to_value(found).expect("a dynamic object is plain JSON")))
     }
 
@@ -137,7 +143,7 @@ impl Writer {
         let live = if let Some(live) = live {
             Some(live)
         } else {
-            asked = self.fetch(namespace, object).await?;
+            asked = self.fetch(namespace, object.kind, &object.name).await?;
             asked.as_ref()
         };
 

@@ -9,7 +9,7 @@ use super::labels::Component;
 use super::pod::{CONFIG_DIR, DATA_DIR, Pod, field_env, server_arguments};
 use super::set::{Set, claim};
 use super::{Build, GroupFacts, Object, PROXY_PORT, PROXY_REMOTING_PORT, proxy};
-use crate::spec::ha_keys::{self, EXPECTED_MEMBERS, EXPECTED_MEMBERS_VARIABLE};
+use crate::spec::ha_keys::{self, EXPECTED_MEMBERS, EXPECTED_MEMBERS_VARIABLE, Minimum};
 use k8s_openapi::api::core::v1::{
     ConfigMapKeySelector, EnvVar, EnvVarSource, PodSpec, PodTemplateSpec,
 };
@@ -53,6 +53,7 @@ fn pods(build: &Build<'_>, index: i32, facts: &GroupFacts) -> BTreeMap<String, K
             {
                 keys.remove(LEARNER);
             }
+            keys.extend(facts.minimum.into_iter().flat_map(Minimum::keys));
             for (key, addresses) in [
                 ("brokerIP1", &facts.addresses),
                 ("brokerIP2", &facts.replication),

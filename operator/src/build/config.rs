@@ -1,14 +1,15 @@
 //! The configuration files of pods, and the hash that says whether a pod runs with its own.
 //!
 //! **Invariant:** only keys that need a restart enter the hash, and none that is of one pod alone: a
-//! group that grows restarts nobody. Keys that the operator sets follow the user's, and validation
+//! group that grows restarts nobody. The keys of [`Minimum`] are in it with the values that the pods' hash was made
+//! with. Keys that the operator sets follow the user's, and validation
 //! keeps users from setting them.
 
 use super::object::hash;
 use super::security_keys::concerns_security;
 use super::{Build, GroupFacts, KeyClass};
-use crate::spec::ha_keys;
-use rmq_operator_api::Flush;
+use crate::spec::ha_keys::{self, HOLDERS, MIN_IN_SYNC, Minimum};
+use rmq_operator_api::{AckPolicy, Flush};
 use rmq_protocol::java_properties;
 use std::collections::BTreeMap;
 
@@ -28,6 +29,9 @@ const ELECTION_PRIORITY: &str = "brokerElectionPriority";
 const CONTROLLERS: &str = "controllerAddr";
 /// The key of members that only follow.
 pub const LEARNER: &str = "asyncLearner";
+
+/// The most members that may be master of one group.
+const CANDIDATES_MAX: i32 = 9;
 
 /// First line of every file.
 pub(super) const HEAD: &str = "# Written by the operator; change the RocketMQCluster instead.\n";
@@ -67,7 +71,9 @@ impl Build<'_> {
         keys
     }
 
-    pub(super) fn broker_hash(&self, index: i32, facts: &GroupFacts) -> String {
+    /// Up to 0.4.0, the keys of [`Minimum`] needed a restart, so they are in the hash of running pods. Neither an
+    /// upgrade of the operator nor another `minInSync` may change it, so a hash stays if only that has changed.
+    pub(crate) fn broker_hash(&self, index: i32, facts: &GroupFacts) -> String {
         let mut keys = self.broker_keys(index, 0);
         keys.remove(ELECTION_PRIORITY);
         // Who the controllers are is learned from them.
@@ -78,7 +84,34 @@ impl Build<'_> {
             let first = facts.candidates.unwrap_or(spec.replicas_per_group + 1);
             keys.insert(LEARNER.to_owned(), format!("from {first}"));
         }
-        restart_hash(&keys, |key| self.site.keys.broker(key))
+        let class = |key: &str| match self.site.keys.broker(key) {
+            Some(_) if is_of_minimum(key) => Some(KeyClass::Restart),
+            class => class,
+        };
+        let own = restart_hash(&keys, class);
+        let hash_with = |minimum: Minimum| {
+            let mut keys = keys.clone();
+            keys.extend(minimum.keys());
+            restart_hash(&keys, class)
+        };
+        let stays = |known: &&String| {
+            **known == own || self.former_minimums().any(|it| hash_with(it) == **known)
+        };
+        let kept = facts.config_hashes.iter().find(stays).cloned();
+        kept.unwrap_or(own)
+    }
+
+    /// Those that a group leaves without a restart. Another majority needs the election that a rollout brings, except
+    /// in a group that is left without replicas, which a restart would stop.
+    fn former_minimums(&self) -> impl Iterator<Item = Minimum> {
+        let spec = &self.cluster.spec;
+        let is_alone =
+            ha_keys::candidates(spec) == 1 && spec.brokers.replication.ack == AckPolicy::Quorum;
+        (1..=CANDIDATES_MAX).flat_map(move |in_sync| {
+            let least = Minimum::of(spec, in_sync).holders;
+            let most = if is_alone { CANDIDATES_MAX } else { least };
+            (least..=most).map(move |holders| Minimum { in_sync, holders })
+        })
     }
 
     pub(super) fn name_server_keys(&self) -> Keys {
@@ -98,16 +131,20 @@ impl Build<'_> {
         restart_hash(keys, |key| self.site.keys.name_server(key))
     }
 
-    /// Live keys of every broker that follow from the manifest's replication and archive.
+    /// Live keys of every broker that follow from the manifest's replication and archive, but for those of [`Minimum`].
     #[must_use]
     pub fn live_replication(&self) -> Keys {
         let keys = ha_keys::broker(&self.cluster.spec, 0).into_iter();
         let keys = keys.chain(self.archive_keys());
         keys.filter(|(key, _)| self.site.keys.broker(key) == Some(KeyClass::Live))
-            .filter(|(key, _)| *key != ELECTION_PRIORITY)
+            .filter(|(key, _)| *key != ELECTION_PRIORITY && !is_of_minimum(key))
             .map(|(key, value)| (key.to_owned(), value))
             .collect()
     }
+}
+
+fn is_of_minimum(key: &str) -> bool {
+    [HOLDERS, MIN_IN_SYNC].contains(&key)
 }
 
 /// Files from Java often have security keys with security off. Operators whose servers lacked the keys left them out

@@ -108,6 +108,10 @@ pub struct GroupFacts {
     pub former_nodes: Option<scheduling::NodeChoice>,
     /// How many members are in sync.
     pub in_sync: i32,
+    /// The minimum in force; the manifest's without one.
+    pub minimum: Option<ha_keys::Minimum>,
+    /// The configuration hashes of its StatefulSet's template and of its pods, in that order.
+    pub config_hashes: Vec<String>,
     /// Whether the controllers have no leader, so that an evicted master would have no successor.
     pub controllers_leaderless: bool,
 }

@@ -58,6 +58,8 @@ pub enum Kind {
     Pod,
     /// One disk; made by a StatefulSet, never by us.
     PersistentVolumeClaim,
+    /// A pod template that a StatefulSet had; read by name and never watched.
+    ControllerRevision,
 }
 
 impl Kind {
@@ -88,6 +90,7 @@ impl Kind {
             Self::Service => ("", "v1", "services"),
             Self::ConfigMap => ("", "v1", "configmaps"),
             Self::StatefulSet => ("apps", "v1", "statefulsets"),
+            Self::ControllerRevision => ("apps", "v1", "controllerrevisions"),
             Self::Deployment => ("apps", "v1", "deployments"),
             Self::HorizontalPodAutoscaler => ("autoscaling", "v2", "horizontalpodautoscalers"),
             Self::PodMonitor => ("monitoring.coreos.com", "v1", "podmonitors"),

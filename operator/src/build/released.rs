@@ -8,6 +8,7 @@ use super::object::hash;
 use super::owners::OwnersFile;
 use super::{Build, GroupFacts, KeyClass, KeyTable, Site};
 use crate::security::stage;
+use crate::spec::ha_keys::{HOLDERS, MIN_IN_SYNC};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use rmq_operator_api::{RocketMQCluster, parse_manifest};
 use std::collections::BTreeMap;
@@ -21,7 +22,8 @@ fn read(file: &str) -> String {
     std::fs::read_to_string(folder.join(file)).expect("the file is checked in")
 }
 
-/// The broker's key table is in another crate, so every key counts as one that needs a restart.
+/// The broker's key table is in another crate, so every key counts as one that needs a restart, but for those that did
+/// when the pins were made and no longer do.
 fn strict_site(cluster: &RocketMQCluster) -> Site {
     let mut site = super::tests::site();
     let keys = Build {
@@ -31,7 +33,11 @@ fn strict_site(cluster: &RocketMQCluster) -> Site {
     .broker_keys(0, 0)
     .into_keys();
     let keys = keys.filter(|key| !NEW_LIVE_KEYS.contains(&key.as_str()));
-    let classes = keys.map(|key| (key, KeyClass::Restart)).collect();
+    let class = |key: &str| match key {
+        HOLDERS | MIN_IN_SYNC => KeyClass::Live,
+        _ => KeyClass::Restart,
+    };
+    let classes = keys.map(|key| (key.clone(), class(&key))).collect();
     site.keys = KeyTable::new(classes, BTreeMap::new(), BTreeMap::new());
     site
 }
@@ -113,5 +119,36 @@ fn security_keys_from_a_java_file_restart_brokers_only_when_they_turn_something_
         ("migrateAuthFromV1Enabled", "true", false),
     ] {
         assert_eq!(hash(key, Some(value)) != hash(key, None), restarts, "{key}");
+    }
+}
+
+/// The hash of the brokers of `replicas.yaml` with this size and minimum, if their pods have `running`.
+fn hash_with(replicas: i32, min_in_sync: i32, running: Option<&String>) -> String {
+    let mut cluster = parse_manifest(&read("replicas.yaml")).expect("it still parses");
+    cluster.spec.brokers.learners_per_group = 0;
+    cluster.spec.brokers.replicas_per_group = replicas;
+    cluster.spec.brokers.replication.min_in_sync = min_in_sync;
+    let site = &strict_site(&cluster);
+    let facts = GroupFacts {
+        config_hashes: running.into_iter().cloned().collect(),
+        ..GroupFacts::default()
+    };
+    Build {
+        cluster: &cluster,
+        site,
+    }
+    .broker_hash(0, &facts)
+}
+
+#[test]
+fn another_minimum_keeps_the_hash_that_the_pods_have_and_another_majority_does_not() {
+    let running = hash_with(2, 2, None);
+    for (replicas, min_in_sync, stays) in [(2, 1, true), (2, 3, true), (0, 1, true), (4, 2, false)]
+    {
+        assert_ne!(hash_with(replicas, min_in_sync, None), running);
+        assert_eq!(
+            hash_with(replicas, min_in_sync, Some(&running)) == running,
+            stays
+        );
     }
 }

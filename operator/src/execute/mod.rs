@@ -5,6 +5,7 @@
 //! it counts. A step that cannot be taken is reported, and the next reconcile decides again.
 
 pub(crate) mod events;
+mod fallback;
 mod finalize;
 mod mastership;
 mod objects;
@@ -182,6 +183,10 @@ impl<'a> Executor<'a> {
                 bytes,
             } => self.grow(*component, claim, *bytes).await,
             Step::RecreateSet { component, uid } => self.recreate_set(*component, uid).await,
+            Step::SetFallback {
+                component,
+                revision,
+            } => Box::pin(self.set_fallback(*component, revision.as_deref())).await,
             Step::ReplaceVolume {
                 group,
                 ordinal,

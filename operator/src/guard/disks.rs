@@ -134,7 +134,7 @@ impl Case<'_> {
             // A broker that still runs may serve what its lost disk had.
             let serves = group.sync.is_some() && group.broker(ordinal).is_some();
             let asked = pod.is_some_and(|pod| pod.replace_asked);
-            let min = wanted.map_or(1, |wanted| wanted.min_in_sync.max(1)) as usize;
+            let min = group.required(wanted, |other| other != ordinal);
             return self.ensure(
                 asked || !serves || others >= min,
                 Invariant::I9,
@@ -152,7 +152,8 @@ impl Case<'_> {
         }
         // One that nobody can ask may have everything.
         let whole = group.in_sync(ordinal) || group.broker(ordinal).is_none();
-        let least = wanted.map_or(1, enough);
+        let required = group.required(wanted, |other| other != ordinal);
+        let least = wanted.map_or(1, enough).max(required);
         self.ensure(
             others >= least || !whole || pod.is_some_and(|pod| pod.loss_accepted),
             Invariant::I9,

@@ -37,6 +37,9 @@ impl Case<'_> {
             Invariant::I2,
             "a member that remains must become master first",
         )?;
+        if group.in_sync(ordinal) {
+            self.enough_remain(index, group, members)?;
+        }
         self.ensure(
             mark.is_some() || volume.phase == VolumePhase::Lost || follows_master(group, ordinal),
             Invariant::I18,

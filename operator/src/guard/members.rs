@@ -175,12 +175,23 @@ impl Case<'_> {
             Invariant::I2,
             "the master would be removed",
         )?;
-        let min = self
-            .desired
-            .groups
-            .get(&index)
-            .map_or(1, |wanted| wanted.min_in_sync.max(1)) as usize;
-        let left = (0..next).filter(|ordinal| group.in_sync(*ordinal)).count();
+        if !(next..running).any(|ordinal| group.in_sync(ordinal)) {
+            return Ok(());
+        }
+        self.enough_remain(index, group, next)
+    }
+
+    /// Whether the first `members` go on accepting sends by themselves, with the minimum that they run.
+    pub(super) fn enough_remain(
+        &self,
+        index: i32,
+        group: &GroupSeen,
+        members: i32,
+    ) -> Result<(), Refusal> {
+        let min = group.required(self.desired.groups.get(&index), |ordinal| ordinal < members);
+        let left = (0..members)
+            .filter(|ordinal| group.in_sync(*ordinal))
+            .count();
         self.ensure(
             left >= min,
             Invariant::I3,

@@ -102,7 +102,7 @@ pub fn check(
         Step::SetSecurityStage(stage) => case.security_stage(*stage),
         Step::Upkeep(upkeep) => case.upkeep(upkeep),
         Step::Apply { component } => case.apply(*component),
-        Step::PushBrokerConfig { keys, .. } => case.push(keys),
+        Step::PushBrokerConfig { group, keys, .. } => case.push(*group, keys),
         Step::OpenGroup { group, ordinal } => case.open(*group, *ordinal),
         Step::CloseGroup { group, .. } => case.close(*group),
         Step::FencePod {
@@ -145,6 +145,10 @@ pub fn check(
         Step::ForgetMember { group, broker_id } => case.forget(*group, *broker_id),
         Step::GrowVolume { claim, bytes, .. } => case.grow(claim, *bytes),
         Step::RecreateSet { component, uid } => case.same_set(component.set(observed), uid),
+        Step::SetFallback {
+            component,
+            revision,
+        } => case.fall_back(*component, revision.as_deref()),
         Step::ReplaceServer {
             component,
             claim,

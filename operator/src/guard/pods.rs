@@ -5,6 +5,7 @@
 use super::{Case, Invariant, Refusal};
 use crate::model::observed::{KEY_NAME_SERVERS, KEY_PERMISSION};
 use crate::model::{Component, GroupSeen, PodSeen, Step};
+use crate::spec::ha_keys::MIN_IN_SYNC;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Case<'_> {
@@ -139,14 +140,15 @@ impl Case<'_> {
         let left = sync.in_sync.len().saturating_sub(1);
         let wanted = self.desired.groups.get(&index);
         let members = wanted.map_or(group.pods.len(), |wanted| wanted.may_be_in_sync(group));
-        let min = wanted.map_or(1, |wanted| wanted.min_in_sync.max(1)) as usize;
+        let min = group.required(wanted, |other| other != ordinal);
         self.ensure(
             left > 0 || members <= 1,
             Invariant::I2,
             "it is the last in-sync member",
         )?;
         self.ensure(
-            left >= min || members <= min,
+            // Members that are yet to come will be able to stand in for it.
+            left >= min || members.max(wanted.map_or(0, |it| it.candidates() as usize)) <= min,
             Invariant::I3,
             format!("only {left} in-sync members would remain, but {min} are required"),
         )
@@ -169,9 +171,11 @@ impl Case<'_> {
     /// Whether nobody else of the group is away. A member that does not run itself is missed by nobody: where
     /// several wait for a mended template, none would get it otherwise.
     fn others_run(&self, group: &GroupSeen, seen: &PodSeen) -> Result<(), Refusal> {
-        let stuck = seen.stuck.as_ref();
-        let stopped = stuck.is_some_and(|stuck| stuck.reason.is_stopped());
-        if stopped && group.broker(seen.ordinal).is_none() {
+        if seen.is_stopped() && group.broker(seen.ordinal).is_none() {
+            return Ok(());
+        }
+        // The others may be down or unready for as long as it is.
+        if group.is_out_of_service(seen) && self.none_restarts(group).is_ok() {
             return Ok(());
         }
         let others_down = group
@@ -256,7 +260,29 @@ impl Case<'_> {
         )
     }
 
-    pub(super) fn push(&self, keys: &BTreeMap<String, String>) -> Result<(), Refusal> {
+    /// A set departs from the manifest only to a template that one of its pods has.
+    pub(super) fn fall_back(
+        &self,
+        component: Component,
+        revision: Option<&str>,
+    ) -> Result<(), Refusal> {
+        let mut pods = component.pods(self.observed).iter();
+        self.ensure(
+            revision.is_none() || pods.any(|pod| pod.revision.as_deref() == revision),
+            Invariant::I7,
+            "no pod has that template",
+        )
+    }
+
+    pub(super) fn push(&self, index: i32, keys: &BTreeMap<String, String>) -> Result<(), Refusal> {
+        if let Some(value) = keys.get(MIN_IN_SYNC) {
+            let minimum = self.group(index)?.minimum;
+            self.ensure(
+                minimum.is_some_and(|it| it.in_sync.to_string() == *value),
+                Invariant::I3,
+                format!("a minimum of {value} is not in force"),
+            )?;
+        }
         self.ensure(
             !keys.contains_key(KEY_PERMISSION),
             Invariant::I1,

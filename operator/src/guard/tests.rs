@@ -303,7 +303,10 @@ fn holds(observed: &Observed, desired: &Desired, step: &Step) -> Result<(), Stri
                 .iter()
                 .filter(|p| p.ordinal != *ordinal)
                 .collect();
-            if others.iter().any(|pod| !pod.is_healthy()) {
+            let serves_nobody = group.pod(*ordinal).is_some_and(|pod| !pod.ready)
+                && !group.in_sync(*ordinal)
+                && group.master().is_some_and(|master| master != *ordinal);
+            if others.iter().any(|pod| !pod.is_healthy()) && !serves_nobody {
                 return fail("I4: two pods of a group");
             }
             if let (Some(sync), Some(broker)) = (&group.sync, group.broker(*ordinal)) {

@@ -8,6 +8,7 @@ pub(crate) mod address_map;
 pub(crate) mod addresses;
 pub(crate) mod admin;
 pub(crate) mod declared;
+pub(crate) mod fallback;
 pub(crate) mod kept_volumes;
 pub(crate) mod masters;
 pub(crate) mod migration;

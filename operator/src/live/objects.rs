@@ -5,7 +5,7 @@
 //! UID; disks and pods are not objects of a part.
 
 use super::workloads::{claim_template, ordinal_of, pod_address};
-use super::{addresses, owners, scheduling};
+use super::{addresses, fallback, owners, scheduling};
 use crate::build::config::LEARNER;
 use crate::build::owners::OwnersFile;
 use crate::build::{Build, GroupFacts, Kind, Object};
@@ -15,12 +15,12 @@ use crate::model::{
 };
 use crate::runtime::context::Context;
 use crate::runtime::scope::Found;
-use crate::spec::ha_keys;
+use crate::spec::ha_keys::{self, Minimum};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource as _, ResourceExt as _};
-use rmq_operator_api::keys::{ANNOTATION_TEMPORARY, LABEL_GROUP};
+use rmq_operator_api::keys::{ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPORARY, LABEL_GROUP};
 use rmq_operator_api::{AdvertisedFrom, BrokerGroup, RocketMQCluster};
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -110,6 +110,15 @@ impl<'a> ClusterHandle<'a> {
 
     /// What shall be there. `drain` says that a group is being removed.
     pub(crate) fn wanted(self, component: Component, drain: bool) -> Part {
+        let mut part = self.of_manifest(component, drain);
+        for object in &mut part.objects {
+            fallback::keep(self, object);
+        }
+        part
+    }
+
+    /// As [`Self::wanted`], with the manifest's pod template even if that has halted a rollout.
+    pub(crate) fn of_manifest(self, component: Component, drain: bool) -> Part {
         let build = self.build();
         let own = self.cluster.controller_owner_ref(&());
         let Some(owner) = own else {
@@ -313,6 +322,28 @@ impl<'a> ClusterHandle<'a> {
         Some(candidates_now(ha_keys::candidates(spec), told, master))
     }
 
+    /// The minimum in force for a group; none without controllers.
+    pub(crate) fn minimum(self, index: i32) -> Option<Minimum> {
+        let spec = &self.cluster.spec;
+        let status = self.group(index).and_then(|group| group.status);
+        let recorded = status.map_or(0, |status| status.min_in_sync);
+        (ha_keys::controllers(spec) > 0).then(|| Minimum::in_force(spec, recorded))
+    }
+
+    /// See [`GroupFacts::config_hashes`]. The pods outlive a StatefulSet that is recreated, and an edit that is reverted.
+    pub(crate) fn config_hashes(self, index: i32, members: i32) -> Vec<String> {
+        let names = self.build().names();
+        let set = self.stateful_set(&names.group(index));
+        let of_set = set.and_then(|set| {
+            let template = set.spec.as_ref()?.template.metadata.as_ref()?;
+            let hash = template.annotations.as_ref()?.get(ANNOTATION_CONFIG_HASH);
+            hash.cloned()
+        });
+        let pods = (0..members).flat_map(|ordinal| self.pod(&names.broker_pod(index, ordinal)));
+        let of_pods = pods.filter_map(|pod| pod.annotations().get(ANNOTATION_CONFIG_HASH).cloned());
+        of_set.into_iter().chain(of_pods).collect()
+    }
+
     /// What only the running cluster knows of a group; the error is what is missing.
     pub(crate) fn facts(self, index: i32) -> Result<GroupFacts, String> {
         let build = self.build();
@@ -329,6 +360,8 @@ impl<'a> ClusterHandle<'a> {
             members: Some(members),
             in_sync: told.map_or(0, |it| it.in_sync.len() as i32),
             candidates: self.candidates(index, members),
+            minimum: self.minimum(index),
+            config_hashes: self.config_hashes(index, members),
             ..GroupFacts::default()
         };
         for ordinal in 0..members {

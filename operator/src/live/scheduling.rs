@@ -17,7 +17,8 @@ pub(crate) fn update_revision(set: &StatefulSet) -> Option<String> {
     if status.observed_generation < set.metadata.generation {
         return None;
     }
-    let base = recorded_base(set).map(|base| base.revision);
+    let halted = super::fallback::recorded(set).map(|it| it.halted);
+    let base = halted.or_else(|| recorded_base(set).map(|base| base.revision));
     base.or_else(|| status.update_revision.clone())
 }
 

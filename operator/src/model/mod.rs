@@ -19,6 +19,7 @@ pub mod logs;
 mod marks;
 mod members;
 mod migration;
+mod minimum;
 mod moves;
 mod needs;
 pub mod observed;

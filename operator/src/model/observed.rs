@@ -249,6 +249,8 @@ pub struct SetSeen {
     pub replicas: i32,
     /// `status.updateRevision`, once its controller has seen the newest template.
     pub update_revision: Option<String>,
+    /// The earlier revision that it creates pods from, while the newest has halted a rollout.
+    pub fallback: Option<String>,
     /// When it was created.
     pub created_at: Timestamp,
     /// Its claim template, as the operator sent it.
@@ -291,6 +293,8 @@ pub struct GroupSeen {
     pub set: Option<SetSeen>,
     /// Members that its set would have if its objects were applied now.
     pub members_next: Option<i32>,
+    /// The minimum in force, which its files and its members are to have; none without controllers.
+    pub minimum: Option<crate::spec::ha_keys::Minimum>,
     /// The extra member of a move.
     pub temporary: Option<super::Temporary>,
     /// Its pods.
@@ -560,6 +564,7 @@ impl GroupSeen {
             .iter()
             .filter(|pod| Some(pod.ordinal) != master && pod.is_healthy() && !pod.node_closed)
             .filter(|pod| !pod.fence_asked && !self.is_hung(pod.ordinal))
+            .filter(|pod| !self.refuses_by_old_minimum(pod.ordinal))
             .filter(|pod| self.in_sync(pod.ordinal) && fits(pod))
             .min_by_key(|pod| {
                 let end = self

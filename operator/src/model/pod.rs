@@ -202,6 +202,12 @@ impl PodSeen {
         self.deleting && !self.killed && self.lost_node.is_none()
     }
 
+    /// Whether its container does not run for sure.
+    #[must_use]
+    pub fn is_stopped(&self) -> bool {
+        self.stuck.as_ref().is_some_and(|it| it.reason.is_stopped())
+    }
+
     /// Whether its node has been lost for at least `millis`.
     #[must_use]
     pub fn is_lost_for(&self, millis: Option<i64>, now: Timestamp) -> bool {

@@ -75,6 +75,10 @@ pub enum RestartReason {
     VolumeGrows,
     /// It tells clients an address that is not its own any more.
     AddressChanged,
+    /// Its broker takes another `minInSync` only at its start.
+    MinimumChanged,
+    /// It was created from the template that has halted the rollout.
+    FallsBack,
 }
 
 impl RestartReason {
@@ -99,6 +103,8 @@ impl RestartReason {
             Self::Asked => "a user requested it",
             Self::VolumeGrows => "its volume grows only under a new pod",
             Self::AddressChanged => "it advertises an address that it no longer has",
+            Self::MinimumChanged => "its broker takes another minInSync only at its start",
+            Self::FallsBack => "it cannot run with the template that has halted the rollout",
         }
     }
 }
@@ -340,6 +346,13 @@ pub enum Step {
         /// Its new size, bytes.
         bytes: u64,
     },
+    /// Have a set create its pods from an earlier template, or from the manifest's again.
+    SetFallback {
+        /// The part.
+        component: Component,
+        /// The revision of the earlier template; none for the manifest's.
+        revision: Option<String>,
+    },
     /// Delete a set and leave its pods, so that it is made anew with another claim template.
     RecreateSet {
         /// The part.
@@ -468,10 +481,13 @@ impl Step {
     }
 
     /// Whether the later steps of its part are left when it fails. None rests on a larger disk, and a class or
-    /// a quota may refuse that for ever.
+    /// a quota may refuse that for ever. A fallback is only a precaution.
     #[must_use]
     pub const fn holds_up_others(&self) -> bool {
-        !matches!(self, Self::GrowVolume { .. } | Self::Upkeep(_))
+        !matches!(
+            self,
+            Self::GrowVolume { .. } | Self::SetFallback { .. } | Self::Upkeep(_)
+        )
     }
 
     /// Whether it is [`Upkeep`].
@@ -495,6 +511,7 @@ impl Step {
             | Self::RemovePod { component, .. }
             | Self::GrowVolume { component, .. }
             | Self::RecreateSet { component, .. }
+            | Self::SetFallback { component, .. }
             | Self::ReplaceServer { component, .. } => *component,
             Self::PushNameServerConfig { .. } | Self::RefillNameServers => Component::NameServers,
             Self::PushControllerConfig { .. }
@@ -587,6 +604,16 @@ impl fmt::Display for Step {
             Self::RemovePod { pod, .. } => write!(f, "delete the surplus pod {}", pod.name),
             Self::GrowVolume { claim, bytes, .. } => {
                 write!(f, "expand volume {claim} to {bytes} bytes")
+            }
+            Self::SetFallback {
+                component,
+                revision,
+            } => {
+                let template = revision.as_deref().unwrap_or("the manifest");
+                write!(
+                    f,
+                    "create pods of {component} from the template of {template}"
+                )
             }
             Self::RecreateSet { component, .. } => write!(
                 f,

@@ -32,7 +32,7 @@ use crate::live::addresses::{broker_address, named};
 use crate::live::kept_volumes::Contents;
 use crate::live::objects::{ClusterHandle, Made};
 use crate::live::workloads::{claim_template, is_of, is_over, ordinal_of, socket_text};
-use crate::live::{kept_volumes, scheduling, topics};
+use crate::live::{fallback, kept_volumes, scheduling, topics};
 use crate::model::units::timestamp;
 use crate::model::{
     Answer, ArchiveSeen, ClusterSeen, Component, Consent, ControllersSeen, Desired, GroupSeen,
@@ -333,6 +333,7 @@ async fn group(handle: ClusterHandle<'_>, sight: &Sight, index: i32) -> GroupSee
         has_objects: object.is_some() || set.is_some(),
         set,
         temporary: handle.temporary(index),
+        minimum: handle.minimum(index),
         members_next: (!drained).then(|| handle.members(index)),
         pods: pods(handle, sight, (BuildComponent::Broker, Some(index))).await,
         volumes,
@@ -368,6 +369,7 @@ async fn set(handle: ClusterHandle<'_>, sight: &Sight, component: Component) -> 
         uid: set.uid().unwrap_or_default(),
         replicas: spec.and_then(|spec| spec.replicas).unwrap_or(1),
         update_revision: scheduling::update_revision(set),
+        fallback: fallback::recorded(set).map(|it| it.working),
         class_problem: claims::class_problem(handle, sight, component, &storage).await,
         created_at: set
             .creation_timestamp()

@@ -6,6 +6,7 @@
 use super::Sight;
 use super::lost_node::{only_node_of, volume_terms};
 use crate::build::labels::Component;
+use crate::live::fallback;
 use crate::live::objects::ClusterHandle;
 use crate::live::scheduling::update_revision;
 use crate::model::{PodSeen, Reach, VolumeSeen};
@@ -129,7 +130,8 @@ fn is_open_to(node: &Node, tolerations: &[Toleration]) -> bool {
 
 /// The template of the set, if the pod was created from it.
 fn template_of<'a>(set: &'a StatefulSet, pod: &PodSeen) -> Option<&'a PodSpec> {
-    let is_current = pod.revision.is_some() && update_revision(set) == pod.revision;
+    let current = fallback::recorded(set).map(|it| it.working);
+    let is_current = pod.revision.is_some() && current.or(update_revision(set)) == pod.revision;
     set.spec
         .as_ref()?
         .template

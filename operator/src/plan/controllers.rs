@@ -4,6 +4,7 @@
 //! that are left are a majority that has everything.
 
 use super::Draft;
+use super::fallback::is_beyond_help;
 use super::name_servers::different;
 use super::roll::{away, held, held_by, may_go_now, restart, soaking};
 use crate::model::{
@@ -97,7 +98,7 @@ pub(super) fn roll(draft: &mut Draft<'_>) -> bool {
     if outdated.is_empty() {
         return false;
     }
-    outdated.retain(|pod| !pod.deleting);
+    outdated.retain(|pod| !pod.deleting && !is_beyond_help(seen.set.as_ref(), pod));
     outdated.sort_by_key(|pod| {
         (
             !pod.is_broken(),

@@ -6,8 +6,8 @@
 
 use super::name_servers::{different, same_value, some_ready};
 use super::{
-    Draft, controllers, cut_off, disruptions, drain, fence, labels, marks, members, moves, restore,
-    volumes,
+    Draft, controllers, cut_off, disruptions, drain, fence, labels, marks, members, minimum, moves,
+    restore, volumes,
 };
 use crate::guard::{self, Metadata};
 use crate::model::observed::KEY_NAME_SERVERS;
@@ -59,6 +59,7 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32) {
         draft.wait(component, None, WaitKind::Provisioning, reason);
         return;
     }
+    minimum::plan(draft, index, seen);
     let recreated = volumes::plan(draft, index, seen, wanted);
     disruptions::plan(draft, index, seen, wanted);
     if seen.objects.needs_apply() && !recreated {
@@ -120,7 +121,7 @@ fn waiting_for_pods(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted:
 }
 
 /// A request to a member that hangs or cannot end would fail, and hold up the group's later steps, such as a switchover.
-fn takes_changes(seen: &GroupSeen, ordinal: i32) -> bool {
+pub(super) fn takes_changes(seen: &GroupSeen, ordinal: i32) -> bool {
     !seen.is_hung(ordinal) && seen.pod(ordinal).is_none_or(|pod| !pod.deleting)
 }
 
@@ -194,7 +195,10 @@ fn changed_size(seen: &GroupSeen, broker: &BrokerSeen) -> Option<(String, String
 }
 
 /// Takes out what the broker refused with this very value: it would refuse it again.
-fn take_refused(keys: &mut BTreeMap<String, String>, broker: &BrokerSeen) -> Vec<String> {
+pub(super) fn take_refused(
+    keys: &mut BTreeMap<String, String>,
+    broker: &BrokerSeen,
+) -> Vec<String> {
     let refused: Vec<String> = keys
         .iter()
         .filter(|(key, value)| broker.rejected.get(*key) == Some(value))

@@ -4,7 +4,6 @@
 //! could ask keeps its labels, unless another one is master by now.
 
 use super::Draft;
-use crate::build::config::LEARNER;
 use crate::build::labels::role_label;
 use crate::model::{BrokerSeen, GroupSeen, PodSeen, Step};
 use rmq_operator_api::MemberRole;
@@ -31,17 +30,13 @@ pub(crate) fn role(seen: &GroupSeen, ordinal: i32) -> MemberRole {
         MemberRole::Unknown
     } else if seen.master() == Some(ordinal) {
         MemberRole::Master
-    } else if seen.broker(ordinal).is_some_and(learns) {
+    } else if seen.broker(ordinal).is_some_and(BrokerSeen::learns) {
         MemberRole::Learner
     } else if seen.sync.is_some() && !seen.in_sync(ordinal) {
         MemberRole::Joining
     } else {
         MemberRole::Replica
     }
-}
-
-fn learns(broker: &BrokerSeen) -> bool {
-    broker.config.get(LEARNER).is_some_and(|is| is == "true")
 }
 
 fn label(index: i32, seen: &GroupSeen, pod: &PodSeen) -> Option<Step> {

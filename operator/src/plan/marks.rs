@@ -12,6 +12,8 @@ use rmq_protocol::body::LogTrust;
 enum Stays {
     #[error("the members that remain lack a master or enough copies")]
     Needed,
+    #[error("the members that remain still run with a higher minInSync")]
+    Required,
     #[error(
         "it has yet to show that the master holds its log; if it cannot run again, give that log up by deleting its PVC"
     )]
@@ -32,7 +34,10 @@ pub(super) fn protect(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wante
         let is_needed = if is_wanted {
             seen.broker(ordinal).is_some()
         } else {
-            misses_member || seen.master() == Some(ordinal)
+            // Another member may have been lost since this one was released.
+            let stands_in =
+                seen.in_sync(ordinal) && !seen.is_hung(ordinal) && too_few_remain(seen, wanted);
+            misses_member || seen.master() == Some(ordinal) || stands_in
         };
         // Without a master, nobody can say that the group does without a former replica.
         let is_spared = seen.master().is_some()
@@ -49,6 +54,12 @@ pub(super) fn protect(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wante
             set(draft, index, seen, ordinal, Some(mark));
         }
     }
+}
+
+/// Whether the members that the manifest keeps would refuse sends by themselves, with the minimum that they run.
+fn too_few_remain(seen: &GroupSeen, wanted: &GroupWanted) -> bool {
+    let in_sync = (0..wanted.members).filter(|at| seen.in_sync(*at)).count();
+    in_sync < seen.required(Some(wanted), |at| at < wanted.members)
 }
 
 /// Whether an election waits for a member that has no pod. Its volume was released just before a failover, or is
@@ -99,6 +110,12 @@ fn final_mark(
     let has_master = seen.master().is_some_and(|master| master < wanted.members);
     if !has_master || heirs.len() < wanted.min_in_sync as usize {
         return Err(Stays::Needed);
+    }
+    let may_stand_in = seen.broker(ordinal).is_some_and(|broker| !broker.learns())
+        && !seen.stays_out(ordinal)
+        && !seen.is_hung(ordinal);
+    if may_stand_in && too_few_remain(seen, wanted) {
+        return Err(Stays::Required);
     }
     if seen.volume_is(ordinal, VolumePhase::Lost) {
         return Ok(None);

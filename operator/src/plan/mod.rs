@@ -11,12 +11,14 @@ mod cut_off;
 mod delete;
 mod disruptions;
 mod drain;
+mod fallback;
 mod fence;
 mod group;
 mod labels;
 mod marks;
 mod master_zone;
 mod members;
+mod minimum;
 pub(crate) mod moves;
 mod name_servers;
 mod placement;
@@ -142,6 +144,7 @@ fn changes(draft: &mut Draft<'_>) {
         .iter()
         .filter(|(index, _)| !desired.groups.contains_key(index));
     for (index, seen) in surplus {
+        minimum::plan(draft, *index, seen);
         moves::abandon(draft, *index);
         drain::plan(draft, *index);
         cut_off::plan(draft, *index, seen);

@@ -6,7 +6,7 @@
 //! first of which was healthy for the time of the canary, and within maintenance windows. All of it from the pods alone: a restart of
 //! the operator or a newer template changes nothing but the answer.
 
-use super::{Draft, controllers, members};
+use super::{Draft, controllers, fallback, members};
 use crate::model::window::opens_at;
 use crate::model::{
     Answer, Change, Component, Desired, GroupSeen, GroupWanted, ObjectsState, Observed, PodSeen,
@@ -25,6 +25,7 @@ pub(super) fn plan(draft: &mut Draft<'_>) {
         draft.wait(Component::Shared, None, WaitKind::Provisioning, reason);
         return;
     }
+    fallback::plan(draft);
     if !anything_outdated(observed) {
         return;
     }
@@ -38,6 +39,13 @@ pub(super) fn plan(draft: &mut Draft<'_>) {
     }
     wait_for_window(draft);
     if name_servers(draft) || controllers::roll(draft) {
+        // Their rollout may take long, or wait for the very brokers that are down.
+        for (index, seen) in &observed.groups {
+            let stopped = to_mend(seen).filter(|(pod, _)| pod.is_stopped());
+            if let Some((pod, why)) = stopped.filter(|_| !draft.disturbs(*index)) {
+                draft.step(restart(Component::Group(*index), pod, why));
+            }
+        }
         return;
     }
     let mut indexes: Vec<i32> = outdated_groups(observed).collect();
@@ -68,8 +76,9 @@ pub(super) fn held(draft: &Draft<'_>, component: Component) -> Option<Wait> {
             Component::Controllers,
         ),
     };
-    let wait = match (halted(draft), component) {
-        (Some(pod), _) => held_by(pod, WaitKind::RolloutHalted),
+    let halt = halted(draft).map(|pod| held_by(pod, WaitKind::RolloutHalted));
+    let wait = match (halt.or_else(|| fallback::wait(draft.observed)), component) {
+        (Some(wait), _) => wait,
         (None, Component::NameServers) => return None,
         (None, Component::Controllers) => by_servers()?,
         (None, _) => by_servers().or_else(by_controllers)?,
@@ -192,10 +201,14 @@ fn outdated_groups(observed: &Observed) -> impl Iterator<Item = i32> + '_ {
 
 pub(super) fn outdated(group: &GroupSeen) -> impl Iterator<Item = &PodSeen> {
     let revision = newest(group.set.as_ref());
-    group
-        .pods
-        .iter()
-        .filter(move |pod| pod.is_outdated(revision) || has_old_address(group, pod))
+    group.pods.iter().filter(move |pod| {
+        pod.is_outdated(revision) || has_old_address(group, pod) || has_old_minimum(group, pod)
+    })
+}
+
+/// Whether a restart would give a broker the minimum that it rejects while it runs.
+fn has_old_minimum(group: &GroupSeen, pod: &PodSeen) -> bool {
+    group.objects == ObjectsState::Same && group.has_old_minimum(pod.ordinal)
 }
 
 /// Whether a broker tells clients another address than its new file has: it reads that at its start.
@@ -289,8 +302,9 @@ pub(super) fn not_ours(draft: &Draft<'_>) -> Option<&'static str> {
 fn name_servers(draft: &mut Draft<'_>) -> bool {
     let observed = draft.observed;
     let component = Component::NameServers;
+    let set = observed.name_servers.set.as_ref();
     let mut pods: Vec<&PodSeen> = outdated_name_servers(observed)
-        .filter(|pod| !pod.deleting)
+        .filter(|pod| !pod.deleting && !fallback::is_beyond_help(set, pod))
         .collect();
     // The broken first, then the highest ordinal.
     pods.sort_by_key(|pod| (!pod.is_broken(), std::cmp::Reverse(pod.ordinal)));
@@ -371,10 +385,13 @@ fn not_registered(observed: &Observed, leaving: &str) -> Option<String> {
 
 /// What stopped the roll: an updated pod that cannot run.
 pub(super) fn halted<'a>(draft: &Draft<'a>) -> Option<&'a PodSeen> {
-    if !draft.desired.update.auto_pause || draft.desired.update.approved {
-        return None;
-    }
-    first_broken(draft.observed, |pod| !draft.is_approved(&resumption(pod)))
+    first_broken(draft.observed, |pod| may_halt(draft, pod))
+}
+
+/// Whether the failure of this updated pod would halt the rollout.
+pub(super) fn may_halt(draft: &Draft<'_>, pod: &PodSeen) -> bool {
+    let update = &draft.desired.update;
+    update.auto_pause && !update.approved && !draft.is_approved(&resumption(pod))
 }
 
 fn resumption(broken: &PodSeen) -> Change {
@@ -390,7 +407,10 @@ pub fn halted_by(observed: &Observed) -> Option<&PodSeen> {
     first_broken(observed, |_| true)
 }
 
-fn first_broken(observed: &Observed, counts: impl Fn(&PodSeen) -> bool) -> Option<&PodSeen> {
+pub(super) fn first_broken(
+    observed: &Observed,
+    counts: impl Fn(&PodSeen) -> bool,
+) -> Option<&PodSeen> {
     if !anything_outdated(observed) {
         return None;
     }
@@ -432,9 +452,8 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
     if draft.disturbs(index) {
         return;
     }
-    let may_go = |pod: &PodSeen| !pod.deleting && !pod.fence_asked && !pod.stranded;
-    if let Some(pod) = outdated(seen).find(|pod| pod.is_broken() && may_go(pod)) {
-        draft.step(restart(component, pod, RestartReason::StuckWithOldTemplate));
+    if let Some((pod, why)) = to_mend(seen) {
+        draft.step(restart(component, pod, why));
         return;
     }
     let is_due = |pod: &PodSeen| may_go_now(draft, pod) || seen.has_dead_address(pod.ordinal);
@@ -487,7 +506,7 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
         return;
     }
     let leads = seen.master() == Some(pod.ordinal);
-    if leads && hands_over(draft, index, seen) && !lost_its_balancer(observed, seen, pod) {
+    if leads && hands_over(draft, index, seen, pod) && !lost_its_balancer(observed, seen, pod) {
         take_over(draft, index, seen, pod);
         return;
     }
@@ -502,10 +521,28 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
     }
     let why = if has_old_address(seen, pod) {
         RestartReason::AddressChanged
+    } else if has_old_minimum(seen, pod) {
+        RestartReason::MinimumChanged
     } else {
         RestartReason::of(pod)
     };
     draft.step(restart(component, pod, why));
+}
+
+/// An outdated pod that serves nobody, and so waits for no other. Those whose containers do not run come first, and the
+/// master last: it may be unready only for lack of them.
+fn to_mend(seen: &GroupSeen) -> Option<(&PodSeen, RestartReason)> {
+    let pod = outdated(seen)
+        .filter(|pod| !pod.deleting && !pod.fence_asked && !pod.stranded)
+        .filter(|pod| !fallback::is_beyond_help(seen.set.as_ref(), pod))
+        .filter(|pod| pod.is_broken() || (pod.restart_asked && seen.is_out_of_service(pod)))
+        .min_by_key(|pod| (!pod.is_stopped(), seen.master() == Some(pod.ordinal)))?;
+    let why = if pod.is_broken() {
+        RestartReason::StuckWithOldTemplate
+    } else {
+        RestartReason::Asked
+    };
+    Some((pod, why))
 }
 
 /// An updated replica that does not have everything yet: it is waited for before the next pod goes.
@@ -545,18 +582,21 @@ fn still_addressed(seen: &GroupSeen, pod: &PodSeen) -> Option<String> {
 }
 
 /// Whether another member takes the master's place before it restarts.
-fn hands_over(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> bool {
-    let wanted = draft.desired.groups.get(&index);
+fn hands_over(draft: &Draft<'_>, index: i32, seen: &GroupSeen, master: &PodSeen) -> bool {
     // A follower has no clients to spare, and a switchover needs routes.
-    !draft.desired.update.master_in_place
-        && !seen.follows()
-        && wanted.is_some_and(|wanted| wanted.has_heirs(seen))
+    let Some(wanted) = draft.desired.groups.get(&index).filter(|_| !seen.follows()) else {
+        return false;
+    };
+    // Members that are to leave wait for the master's new minimum, so it cannot wait for them.
+    let mut leavers = seen.pods.iter().filter(|pod| pod.ordinal >= wanted.members);
+    let is_awaited = has_old_minimum(seen, master) && leavers.any(|pod| seen.in_sync(pod.ordinal));
+    is_awaited || (!draft.desired.update.master_in_place && wanted.has_heirs(seen))
 }
 
 fn take_over(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, master: &PodSeen) {
     let revision = newest(seen.set.as_ref());
     let epoch = seen.sync.as_ref().map_or(0, |sync| sync.epoch);
-    let is_updated = |pod: &PodSeen| !pod.is_outdated(revision);
+    let is_updated = |pod: &PodSeen| !pod.is_outdated(revision) && !has_old_minimum(seen, pod);
     let is_rested = |pod: &PodSeen| {
         let slow_at = seen.left_for_slowness_at(pod.ordinal);
         slow_at.is_none_or(|at| draft.now.since(at) >= SLOWNESS_MILLIS)
@@ -634,10 +674,9 @@ pub(crate) fn unsafe_to_restart(
     let Some(broker) = seen.broker(pod.ordinal) else {
         return Some("its broker has not reported whether a restart is safe".to_owned());
     };
-    // A broker counts learners among those who could stand in for it, and would wait for them for ever.
-    let needs_all = wanted.is_some_and(|wanted| {
-        wanted.learners > 0 && wanted.may_be_in_sync(seen) <= wanted.min_in_sync.max(1) as usize
-    });
+    // A broker counts learners and former members among those who could stand in for it, and would wait for them for ever.
+    let needs_all =
+        wanted.is_some_and(|it| it.may_be_in_sync(seen) <= seen.required(wanted, |_| true));
     let risks: Vec<&str> = broker
         .risks
         .iter()

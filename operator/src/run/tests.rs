@@ -19,6 +19,7 @@ mod deletions;
 mod disks;
 mod drivers;
 mod ends;
+mod fallback;
 mod figures;
 mod foreign;
 mod gitops;
@@ -65,6 +66,7 @@ use crate::runtime::scope::{Guarded, Stores, Watched};
 use crate::runtime::store::{ClusterOf, Store, by_label, by_spec};
 use kube::Client;
 use kube::runtime::reflector::ObjectRef;
+use rmq_operator_api::keys::ANNOTATION_FALLBACK;
 use rmq_operator_api::{RocketMQCluster, parse_manifest};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -212,6 +214,14 @@ impl World {
                         kept["status"] = status;
                     }
                     body = json!({"metadata": {}});
+                } else if body["kind"] == "StatefulSet" {
+                    // An apply removes what its manager no longer sets.
+                    let annotations = &mut body["metadata"]["annotations"];
+                    if self.objects.contains_key(&path)
+                        && annotations.get(ANNOTATION_FALLBACK).is_none()
+                    {
+                        annotations[ANNOTATION_FALLBACK] = Value::Null;
+                    }
                 }
                 (200, self.put(&path, body))
             }

@@ -470,6 +470,7 @@ impl Stores {
             Kind::Topic
             | Kind::ConsumerGroup
             | Kind::AclPolicy
+            | Kind::ControllerRevision
             | Kind::Secret
             | Kind::Certificate
             | Kind::Operation => None,
@@ -504,6 +505,7 @@ impl Stores {
             | Kind::Topic
             | Kind::ConsumerGroup
             | Kind::AclPolicy
+            | Kind::ControllerRevision
             | Kind::Secret
             | Kind::Certificate
             | Kind::Operation => Vec::new(),

@@ -11,8 +11,50 @@ pub const EXPECTED_MEMBERS: &str = "expectedMembers";
 /// releases refuse a file with a key that they do not know.
 pub const EXPECTED_MEMBERS_VARIABLE: &str = "ROCKETMQ_EXPECTED_MEMBERS";
 
+/// The broker key of `minInSync`.
+pub const MIN_IN_SYNC: &str = "minInSyncReplicas";
+/// The broker key that says how many members hold a message before it is acknowledged.
+pub const HOLDERS: &str = "inSyncReplicas";
+
 /// A key of a properties file with its value.
 pub type Key = (&'static str, String);
+
+/// The broker keys that follow from `minInSync`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Minimum {
+    /// The fewest members in sync with which a master accepts sends.
+    pub in_sync: i32,
+    /// Members that hold a message before it is acknowledged, the master counted.
+    pub holders: i32,
+}
+
+impl Minimum {
+    /// As the manifest would have them with this `minInSync`.
+    #[must_use]
+    pub fn of(spec: &RocketMQClusterSpec, in_sync: i32) -> Self {
+        let holders = match spec.brokers.replication.ack {
+            AckPolicy::Async | AckPolicy::AllInSync => 1,
+            AckPolicy::Quorum => (candidates(spec) / 2 + 1).max(in_sync),
+        };
+        Self { in_sync, holders }
+    }
+
+    /// The one in force for a group whose status has `recorded`, which is 0 before its first status. A lower
+    /// `minInSync` holds at once, and a higher one only when the status has it.
+    #[must_use]
+    pub fn in_force(spec: &RocketMQClusterSpec, recorded: i32) -> Self {
+        let wanted = spec.brokers.replication.min_in_sync;
+        let bound = if recorded > 0 { recorded } else { wanted };
+        Self::of(spec, wanted.min(bound))
+    }
+
+    /// As lines of `broker.conf`.
+    #[must_use]
+    pub fn keys(self) -> [(String, String); 2] {
+        [(HOLDERS, self.holders), (MIN_IN_SYNC, self.in_sync)]
+            .map(|(key, value)| (key.to_owned(), value.to_string()))
+    }
+}
 
 /// How many controllers run: as the manifest says, the usual number where replicas need some, or none.
 #[must_use]
@@ -48,8 +90,8 @@ pub fn broker(spec: &RocketMQClusterSpec, ordinal: i32) -> Vec<Key> {
         ("enableControllerMode", "true".to_owned()),
         // Among equal logs the first member is preferred.
         ("brokerElectionPriority", ordinal.to_string()),
-        ("inSyncReplicas", holders(spec).to_string()),
-        ("minInSyncReplicas", replication.min_in_sync.to_string()),
+        (HOLDERS, holders(spec).to_string()),
+        (MIN_IN_SYNC, replication.min_in_sync.to_string()),
         (
             "allAckInSyncStateSet",
             (replication.ack == AckPolicy::AllInSync).to_string(),
@@ -118,15 +160,8 @@ pub fn survivors_min(spec: &RocketMQClusterSpec) -> i32 {
     electors.max(replication.min_in_sync)
 }
 
-/// Members that hold a message before it is acknowledged, the master counted.
 fn holders(spec: &RocketMQClusterSpec) -> i32 {
-    match spec.brokers.replication.ack {
-        AckPolicy::Async | AckPolicy::AllInSync => 1,
-        AckPolicy::Quorum => {
-            let majority = candidates(spec) / 2 + 1;
-            majority.max(spec.brokers.replication.min_in_sync)
-        }
-    }
+    Minimum::of(spec, spec.brokers.replication.min_in_sync).holders
 }
 
 #[cfg(test)]

@@ -95,6 +95,7 @@ pub fn of_step(step: &Step) -> Option<Note> {
         | Step::ShrinkControllers { .. }
         | Step::RemovePod { .. }
         | Step::RecreateSet { .. }
+        | Step::SetFallback { .. }
         | Step::RefillNameServers
         | Step::StopGroup { .. }
         | Step::Unregister { .. }

@@ -69,7 +69,7 @@ pub fn group(
         ),
         transition,
         in_sync,
-        min_in_sync: wanted.map_or(previous.min_in_sync, |wanted| wanted.min_in_sync),
+        min_in_sync: minimum(facts, index, seen, previous.min_in_sync),
         writable,
         unwritable_reason: (!writable).then(|| shortened(&unwritable(facts, index, seen), 1024)),
         waiting: durability::waiting(facts, index, seen),
@@ -91,6 +91,16 @@ pub fn group(
         conditions: conditions(facts, index, seen, previous, generation),
     };
     durability::pace_log_ends(status, previous, facts.now)
+}
+
+/// The minimum in force. It follows the manifest only while that is carried out.
+fn minimum(facts: &Facts<'_>, index: i32, seen: &GroupSeen, previous: i32) -> i32 {
+    let is_held = facts.desired.paused || held(facts.observed, facts.desired).is_some();
+    match facts.desired.groups.get(&index) {
+        _ if is_held && previous > 0 => previous,
+        Some(wanted) => seen.next_minimum(wanted),
+        None => seen.minimum.map_or(previous, |minimum| minimum.in_sync),
+    }
 }
 
 /// Whether there is a master to be in sync with, as far as is known.
@@ -165,10 +175,14 @@ fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
     if let Some(why) = dead_address(seen) {
         return why;
     }
-    if let (true, Some((has, min))) = (seen.is_writable(), lacking(facts, index, seen)) {
-        return format!("{has} members are in sync, but replication.minInSync requires {min}");
-    }
     let master = seen.master().and_then(|ordinal| seen.broker(ordinal));
+    let is_open = master.is_some_and(|it| it.takes_sends() && !it.store_closed) && !seen.follows();
+    if let Some((has, min)) = lacking(facts, index, seen).filter(|_| is_open) {
+        let remedy = super::replication::remedy(seen, has);
+        return format!(
+            "{has} members are in sync, but replication.minInSync requires {min}: {remedy}"
+        );
+    }
     if let Some(fault) = master.and_then(|master| master.store.storage_fault.as_ref()) {
         return format!("its master cannot use its volume: {fault}");
     }
@@ -516,6 +530,7 @@ const fn op_of_step(step: &Step) -> Option<&'static str> {
         | Step::DeleteOwnVolume { .. }
         | Step::ReplaceServer { .. }
         | Step::RefillNameServers
+        | Step::SetFallback { .. }
         | Step::MarkVolume { .. }
         | Step::ApplySecrets
         | Step::SetSecurityStage(_)

@@ -6,7 +6,7 @@ use super::conditions::{Conditions, Truth};
 use super::health::wanted;
 use super::{Facts, view};
 use crate::model::units::{rounded_bytes, sized};
-use crate::model::{Answer, GroupSeen, PodSeen, Step};
+use crate::model::{Answer, BrokerSeen, GroupSeen, PodSeen, Step};
 use rmq_admin::{QuorumTrouble, ReplicaLag, no_successor_warning};
 use rmq_operator_api::{
     ConditionReason as R, ConditionType as T, ReadCandidate, ReadMode, ReadRouting,
@@ -48,11 +48,23 @@ pub(super) fn is_sealed(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> boo
     seal.is_some_and(|it| it != SealState::Open) && works(facts, index, group)
 }
 
-/// Members in sync and how many there should be, when there are fewer.
+/// Members in sync and how many the master requires, when there are fewer.
 pub(super) fn lacking(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> Option<(usize, usize)> {
     let sync = group.sync.as_ref().filter(|sync| sync.quorum)?;
-    let min = facts.desired.groups.get(&index)?.min_in_sync.max(1) as usize;
+    let wanted = facts.desired.groups.get(&index)?;
+    let master = group.master().and_then(|ordinal| group.broker(ordinal));
+    let running = master.and_then(BrokerSeen::minimum);
+    let min = running.map_or_else(|| group.required(Some(wanted), |_| false), |it| it as usize);
     (sync.in_sync.len() < min).then_some((sync.in_sync.len(), min))
+}
+
+/// What ends the outage of a group whose master `has` too few members in sync.
+pub(super) fn remedy(group: &GroupSeen, has: usize) -> String {
+    if group.minimum.is_some_and(|it| it.in_sync as usize <= has) {
+        "its master has yet to take the lower minimum".to_owned()
+    } else {
+        format!("restore a member, or lower replication.minInSync to {has} and accept fewer copies")
+    }
 }
 
 /// The group whose master is lost and whose next one the controllers choose now.
@@ -140,7 +152,8 @@ fn members(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
     let below = groups().find_map(|(index, group)| Some((group, lacking(facts, index, group)?)));
     if let Some((group, (has, min))) = below {
         let name = &group.broker_name;
-        let message = format!("{name} has {has} members in sync, but {min} are required");
+        let remedy = remedy(group, has);
+        let message = format!("{name} has {has} members in sync, but {min} are required: {remedy}");
         return set(Truth::False, R::BelowMinInSync, &message);
     }
     let mut views = groups().map(|(index, group)| view::group(facts, index, group));

@@ -3,7 +3,7 @@
 //! **Invariant:** what cannot work is refused at once or stops at one pod, and what is unambiguous is accepted.
 
 use super::super::Found;
-use super::super::rocketmq::{CHANGE, condition};
+use super::super::rocketmq::{CHANGE, condition, is};
 use super::replicas::Group;
 use anyhow::Context as _;
 
@@ -78,6 +78,23 @@ pub(super) fn missing_image(group: &Group<'_>) -> Found {
     let now = cluster.pods()?;
     replaced.retain(|pod| !now.contains(pod));
     anyhow::ensure!(replaced.len() == 1, "{replaced:?}");
+    let returned = returns_with_the_working_image(group);
     cluster.patch(r#"{"spec":{"image":null}}"#)?;
+    returned
+}
+
+/// A controller is lost while the rollout has halted. A broker would not become ready without the NameServer.
+fn returns_with_the_working_image(group: &Group<'_>) -> Found {
+    let cluster = &group.cluster;
+    let kube = cluster.kube;
+    let name = cluster.named("controller-0");
+    let place = (cluster.namespace(), "pod", name.as_str());
+    let before = kube.until_object(place, CHANGE, "it is ready", |pod| is(pod, "Ready"))?;
+    super::replicas::kill(kube, cluster.namespace(), &name)?;
+    kube.until_object(place, CHANGE, "it is back with its image", |pod| {
+        pod["metadata"]["uid"] != before["metadata"]["uid"]
+            && pod["spec"]["containers"][0]["image"] == before["spec"]["containers"][0]["image"]
+            && is(pod, "Ready")
+    })?;
     Ok(String::new())
 }

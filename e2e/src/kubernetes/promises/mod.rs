@@ -34,6 +34,7 @@ mod many_edits;
 mod masters;
 mod memory;
 mod migration;
+mod minimum;
 mod mistakes;
 mod moves;
 mod objects;
@@ -243,7 +244,7 @@ pub(super) const EARLY: &[Promise] = &[
     on(
         &stage::CALM,
         "roll-halts",
-        "a roll that breaks the only NameServer touches no controller",
+        "a roll that breaks the only NameServer touches no controller, and a lost one returns with its image",
         mistakes::missing_image,
     ),
     on(

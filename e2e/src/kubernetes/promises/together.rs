@@ -3,9 +3,9 @@
 use super::{
     Promise, attach, confirmation, console, deletion, disks, drift, drivers, edits, emptied,
     faults, fence, first_cluster, full_disk, gateway, image, install, labels, lifecycle, loss,
-    many_edits, masters, moves, objects, on, operations, order, outside, overlap, promise, quorum,
-    reads, recovery, refusals, refused_version, replicas, report, routes, scale, security, stage,
-    two, undelivered, under_load,
+    many_edits, masters, minimum, moves, objects, on, operations, order, outside, overlap, promise,
+    quorum, reads, recovery, refusals, refused_version, replicas, report, routes, scale, security,
+    stage, two, undelivered, under_load,
 };
 
 /// Side by side; the short ones last, so that all lanes end together.
@@ -352,6 +352,16 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
         "topics-and-groups",
         "topics and consumer groups follow their objects, on later groups too",
         objects::check,
+    ),
+    promise(
+        "minimum-in-outage",
+        "with two of three members down, a lower minInSync brings sends back without a restart",
+        minimum::lowered_in_an_outage,
+    ),
+    promise(
+        "minimum-with-replicas",
+        "a group gives up its replicas and its minInSync in one edit, and no send fails",
+        minimum::lowered_with_the_replicas,
     ),
     promise(
         "roll-without-spare",

@@ -20,18 +20,7 @@ const MAX_BYTES: u64 = 40 * GIB;
 /// Longer than any wait that ends by itself.
 const QUIET_MINUTES: usize = 12;
 
-/// A linear congruential generator, so that a seed names a run.
-struct Dice(u64);
-
 impl Dice {
-    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        choices[(self.0 >> 33) as usize % choices.len()]
-    }
-
     fn platform(&mut self) -> Platform {
         let mut platform = Platform::default();
         for class in [DEFAULT_CLASS, "fast"] {

@@ -5,7 +5,9 @@ mod day2;
 mod displaced;
 mod drivers;
 pub(crate) mod durability;
+mod emergencies;
 mod ends;
+mod fallback;
 mod fence;
 mod held;
 pub(crate) mod impaired;
@@ -26,6 +28,19 @@ mod world_volumes;
 use super::*;
 use crate::model::{PodSeen, RestartReason, SwitchReason};
 use world::{World, desired};
+
+/// A linear congruential generator, so that a seed names a run.
+struct Dice(u64);
+
+impl Dice {
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
+        choices[(self.0 >> 33) as usize % choices.len()]
+    }
+}
 
 /// Passes until nothing is left to do; panics when that does not come.
 fn run(world: &mut World, desired: &Desired) -> Vec<Step> {

@@ -22,6 +22,14 @@ pub(crate) struct Replication {
     /// Passes that each member still needs.
     pub(crate) copying: BTreeMap<i64, u32>,
     elections: Vec<ElectionSeen>,
+    /// The size below which the master does not shrink its set.
+    pub(crate) set_min: usize,
+    /// Members that are in the set only for that reason.
+    kept: BTreeSet<i64>,
+    /// Under `ack: Quorum`: how many members the controllers have a next master wait for.
+    pub(crate) quorum: Option<usize>,
+    /// The same for the present epoch.
+    elected_quorum: Option<usize>,
 }
 
 pub(crate) fn address(group: i32, ordinal: i32) -> String {
@@ -78,9 +86,13 @@ impl Replication {
             .collect();
         if !self.master.is_some_and(|master| alive.contains(&master)) {
             let first = self.in_sync.is_empty();
+            self.in_sync.append(&mut self.kept);
+            let holders = self.elected_quorum.unwrap_or(usize::MAX);
+            let has_electors =
+                (&self.in_sync & &alive).len() > self.in_sync.len().saturating_sub(holders);
             let mut fit = candidates
                 .iter()
-                .filter(|id| first || self.in_sync.contains(id));
+                .filter(|id| first || (has_electors && self.in_sync.contains(id)));
             let chosen = fit.next().copied();
             if chosen != self.master || chosen.is_some() {
                 self.elect(chosen, now);
@@ -88,12 +100,19 @@ impl Replication {
         }
         if let Some(master) = self.master {
             self.copying.retain(|_, left| *left > 0);
+            let before = &self.in_sync | &self.kept;
             self.in_sync = candidates;
             for (id, left) in &mut self.copying {
                 *left -= u32::from(alive.contains(id));
                 self.in_sync.remove(id);
             }
             self.in_sync.insert(master);
+            let missing = self.set_min.saturating_sub(self.in_sync.len());
+            self.kept = before
+                .difference(&self.in_sync)
+                .copied()
+                .take(missing)
+                .collect();
         }
     }
 
@@ -102,6 +121,9 @@ impl Replication {
         self.epoch += 1;
         self.master = master;
         self.in_sync.extend(master);
+        if master.is_some() {
+            self.elected_quorum = self.quorum;
+        }
         self.elections.push(ElectionSeen {
             at: now,
             epoch: self.epoch,

@@ -3,6 +3,7 @@
 //! **Invariant:** the world never looks at a plan or a guard; it only carries out single steps and
 //! says afterwards what can be observed.
 
+mod fallback;
 mod losses;
 
 use super::replication::{Replication, address};
@@ -35,6 +36,8 @@ pub(crate) struct World {
     pub(crate) now: Timestamp,
     /// The template that the manifest stands for now.
     pub(crate) template: String,
+    /// The configuration hash in the brokers' template, where a test has one.
+    pub(crate) broker_hash: Option<String>,
     /// The version in that template.
     pub(crate) version: String,
     /// Pods with this template cannot run.
@@ -121,6 +124,7 @@ impl World {
             observed: Observed::default(),
             now: Timestamp::from_millis(1_000_000_000_000),
             template: "t1".to_owned(),
+            broker_hash: None,
             version: "0.1.0".to_owned(),
             bad_template: None,
             no_room: BTreeSet::new(),
@@ -187,13 +191,14 @@ impl World {
         }
     }
 
-    /// The template, and after it the ordinal of the first learner where there are some.
+    /// The template, the brokers' hash, and after it the ordinal of the first learner where there are some.
     fn revision(&self, desired: &Desired, component: Component) -> String {
         let Component::Group(index) = component else {
             return self.template.clone();
         };
+        let template = self.broker_template();
         let Some(wanted) = desired.groups.get(&index).filter(|w| w.learners > 0) else {
-            return self.template.clone();
+            return template;
         };
         let told = self.applied.get(&component).map_or(0, |applied| {
             first_learner(&applied.revision).unwrap_or(applied.replicas)
@@ -208,7 +213,7 @@ impl World {
         let marks = ruled.map(|(_, group)| group.marks()).unwrap_or_default();
         let told = told.max(marks.candidates_min(extra.map(|it| it.ordinal)));
         let first = candidates_now(wanted.candidates(), told, master);
-        format!("{}/{first}", self.template)
+        format!("{template}/{first}")
     }
 
     /// As many members as the objects of a group would have now.
@@ -365,7 +370,7 @@ impl World {
                     name: format!("{name}-{ordinal}"),
                     uid: self.uid(),
                     ordinal,
-                    revision: set.update_revision.clone(),
+                    revision: set.fallback.clone().or(set.update_revision.clone()),
                     version: Some(self.version.clone()),
                     created_at: self.now,
                     ..PodSeen::default()
@@ -378,7 +383,7 @@ impl World {
                         reason: StuckReason::Unschedulable,
                         message: "0/2 nodes are available".to_owned(),
                     });
-                } else if pod.revision.is_some() && pod.revision == self.bad_template {
+                } else if self.has_bad_template(pod) {
                     pod.stuck = Some(Stuck {
                         reason: StuckReason::CrashLoop,
                         message: "its container exited with code 1".to_owned(),
@@ -587,6 +592,7 @@ impl World {
             }
             Step::RestartPod { component, uid, .. } => self.restart(*component, uid),
             Step::RemovePod { component, pod } => self.restart(*component, &pod.uid),
+            Step::SetFallback { .. } => self.fall_back(step),
             Step::StopGroup { group, uid } => {
                 if let Some(group) = self.observed.groups.get_mut(group)
                     && group.set.as_ref().is_some_and(|set| set.uid == *uid)
@@ -738,6 +744,7 @@ impl World {
             created_at: before.map_or(self.now, |before| before.created_at),
             replicas: built.replicas,
             update_revision: Some(built.revision.clone()),
+            fallback: before.and_then(|it| fallback::kept(it, &built.revision)),
             storage: before.map_or(&built.storage, |it| &it.storage).clone(),
             ..SetSeen::default()
         };

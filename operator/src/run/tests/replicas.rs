@@ -320,3 +320,27 @@ async fn a_refused_label_is_a_rejection_only_if_its_pod_stays() {
         assert_eq!(scene.world.has_warned("ConfigRejected"), stays);
     }
 }
+
+#[tokio::test]
+async fn a_higher_minimum_reaches_files_and_brokers_when_all_are_in_sync_and_a_lower_one_at_once() {
+    let mut scene = Scene::running().await;
+    for (wanted, is_behind, in_force) in [(3, true, 1), (3, false, 3), (2, true, 2)] {
+        scene.slow = is_behind;
+        scene.group.in_sync[2] = !is_behind;
+        scene
+            .world
+            .edit(&json!({"brokers": {"replication": {"minInSync": wanted}}}));
+        scene.settle().await;
+        let status = &scene.world.objects[&path(Kind::BrokerGroup, "shop-broker-0")]["status"];
+        assert_eq!(status["minInSync"], in_force);
+        assert!(
+            scene
+                .file(2)
+                .contains(&format!("minInSyncReplicas={in_force}"))
+        );
+        for broker in &scene.group.brokers {
+            assert_eq!(broker.config["minInSyncReplicas"], in_force.to_string());
+            assert_eq!(broker.starts, 1);
+        }
+    }
+}

@@ -102,13 +102,24 @@ fn no_master_restarts_into_a_template_that_has_halted_the_rollout() {
     restored.world.bad_template = Some("bad".to_owned());
     pass(&mut restored.world, &restored.desired, 10);
     let master = member(&mut restored.world, 0).uid.clone();
+    // As for an operator that may not read the earlier template.
+    restored.observe();
+    let mut observed = restored.world.observed.clone();
+    for group in observed.groups.values_mut() {
+        group.set.as_mut().unwrap().fallback = None;
+    }
+    let steps = plan(&observed, &restored.desired, restored.world.now).steps;
+    assert_eq!(restarts(&steps), [""; 0]);
+
     let last = restored.run(10);
     assert!(
         last.waits
             .iter()
             .any(|it| it.kind == WaitKind::RolloutHalted)
     );
-    assert_eq!(member(&mut restored.world, 0).uid, master);
+    let pod = member(&mut restored.world, 0);
+    assert_ne!(pod.uid, master);
+    assert_eq!(pod.revision.as_ref(), Some(&good));
 
     restored.world.template = good;
     assert!(restored.run(100).is_idle());

@@ -342,10 +342,12 @@ fn objects(handle: ClusterHandle<'_>) -> Vec<Object> {
         objects.extend(build.group_services(index, build.members(), &owner));
         let mut facts = handle.facts(index).unwrap_or_else(|_| GroupFacts {
             members: Some(handle.members(index)),
+            config_hashes: handle.config_hashes(index, handle.members(index)),
             ..GroupFacts::default()
         });
         // The set as it is in the end, made anew for other volumes.
         facts.claim = None;
+        facts.minimum = None;
         objects.extend(build.group_workload(index, &owner, &facts));
     }
     objects.extend(build.proxy_objects(&owner));
@@ -393,6 +395,9 @@ fn live_keys(handle: ClusterHandle<'_>, old: &RocketMQCluster) -> BTreeMap<Strin
             .filter(|key| group.live_config.get(*key) != was.live_config.get(*key))
             .cloned()
             .collect();
+        if group.min_in_sync != was.min_in_sync {
+            keys.push(crate::spec::ha_keys::MIN_IN_SYNC.to_owned());
+        }
         keys.sort();
         keys.dedup();
         if !keys.is_empty() {

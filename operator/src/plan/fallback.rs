@@ -1,0 +1,133 @@
+//! While a rollout has halted, StatefulSets create their pods from the template that works.
+//!
+//! **Invariant:** the first pod that failed is left as it is, because only it shows that the rollout has halted. The
+//! fallback ends when no updated pod is unready any more, when a person lets the rollout go on, or with another template.
+
+use super::{Draft, roll};
+use crate::model::{
+    Component, ObjectsState, Observed, PodSeen, RestartReason, SetSeen, Step, StuckReason, Wait,
+    WaitKind,
+};
+
+pub(super) fn plan(draft: &mut Draft<'_>) {
+    let observed = draft.observed;
+    let is_ours = roll::is_ours(draft.desired);
+    let failed = roll::first_broken(observed, |pod| {
+        is_ours && roll::may_halt(draft, pod) && may_blame_template(pod)
+    });
+    // A container that crashes is stuck only between its attempts.
+    let lasts = is_ours && unready_updated(observed).any(|pod| roll::may_halt(draft, pod));
+    for (component, set) in sets(observed) {
+        if objects(observed, component) != ObjectsState::Same {
+            continue;
+        }
+        match (&set.fallback, failed) {
+            (None, None) => {}
+            (None, Some(_)) => {
+                if let Some(working) = working_revision(observed, component) {
+                    let revision = Some(working.to_owned());
+                    draft.step(Step::SetFallback {
+                        component,
+                        revision,
+                    });
+                }
+            }
+            (Some(_), Some(first)) => replace_failed(draft, component, first),
+            (Some(_), None) if lasts => {}
+            (Some(_), None) => {
+                let revision = None;
+                draft.step(Step::SetFallback {
+                    component,
+                    revision,
+                });
+            }
+        }
+    }
+}
+
+/// Why no working pod is replaced while a set falls back: it would return as it was.
+pub(super) fn wait(observed: &Observed) -> Option<Wait> {
+    let (component, _) = sets(observed).find(|(_, set)| set.fallback.is_some())?;
+    Some(match unready_updated(observed).next() {
+        Some(pod) => roll::held_by(pod, WaitKind::Rollout),
+        None => Wait {
+            component,
+            pod: None,
+            kind: WaitKind::Rollout,
+            reason: format!("the StatefulSet of {component} is returning to the newest template"),
+            deadline: None,
+        },
+    })
+}
+
+/// Whether a broken pod would return with the template that it has.
+pub(super) fn is_beyond_help(set: Option<&SetSeen>, pod: &PodSeen) -> bool {
+    let fallback = set.and_then(|set| set.fallback.as_deref());
+    pod.is_broken() && fallback.is_some() && !pod.is_outdated(fallback)
+}
+
+/// Replaces a pod that was lost before its set fell back.
+fn replace_failed(draft: &mut Draft<'_>, component: Component, first: &PodSeen) {
+    let mut pods = updated(draft.observed, component);
+    let pod =
+        pods.find(|pod| pod.name != first.name && may_blame_template(pod) && !pod.fence_asked);
+    if let Some(pod) = pod {
+        draft.step(roll::restart(component, pod, RestartReason::FallsBack));
+    }
+}
+
+/// A pod that lacks its volume, or is on its way to other nodes, says nothing against its template.
+fn may_blame_template(pod: &PodSeen) -> bool {
+    let stuck = pod.stuck.as_ref();
+    pod.is_stopped()
+        && stuck.is_some_and(|stuck| stuck.reason != StuckReason::VolumeLost)
+        && pod.provision_error.is_none()
+        && !pod.stranded
+}
+
+/// An earlier revision that a pod runs with. None if the newest may work in this set, or if a move needs it.
+fn working_revision(observed: &Observed, component: Component) -> Option<&str> {
+    let group = match component {
+        Component::Group(index) => observed.groups.get(&index),
+        _ => None,
+    };
+    let pods = component.pods(observed);
+    let moves = group.is_some_and(|group| group.temporary.is_some())
+        || pods.iter().any(|pod| pod.stranded || pod.has_old_placement);
+    if moves || !updated(observed, component).all(may_blame_template) {
+        return None;
+    }
+    let newest = roll::newest(component.set(observed));
+    let responds = |pod: &PodSeen| group.is_some_and(|group| group.broker(pod.ordinal).is_some());
+    let running = pods.iter().filter(|pod| pod.is_healthy() || responds(pod));
+    let mut revisions = running.filter_map(|pod| pod.revision.as_deref());
+    revisions.find(|revision| Some(*revision) != newest)
+}
+
+fn sets(observed: &Observed) -> impl Iterator<Item = (Component, &SetSeen)> {
+    let groups = observed.groups.keys().map(|index| Component::Group(*index));
+    [Component::NameServers, Component::Controllers]
+        .into_iter()
+        .chain(groups)
+        .filter_map(|component| Some((component, component.set(observed)?)))
+        .filter(|(_, set)| !set.deleting)
+}
+
+fn objects(observed: &Observed, component: Component) -> ObjectsState {
+    match component {
+        Component::Group(index) => observed.groups[&index].objects,
+        Component::Controllers => observed.controllers.objects,
+        _ => observed.name_servers.objects,
+    }
+}
+
+fn updated(observed: &Observed, component: Component) -> impl Iterator<Item = &PodSeen> {
+    let newest = roll::newest(component.set(observed));
+    let pods = component.pods(observed).iter();
+    pods.filter(move |pod| !pod.deleting && newest.is_some() && pod.revision.as_deref() == newest)
+}
+
+fn unready_updated(observed: &Observed) -> impl Iterator<Item = &PodSeen> {
+    let pods = sets(observed).flat_map(|(component, _)| updated(observed, component));
+    pods.filter(|pod| !pod.ready)
+}

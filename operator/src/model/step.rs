@@ -539,6 +539,11 @@ impl Step {
     }
 }
 
+fn falling_back(component: Component, revision: Option<&str>) -> String {
+    let template = revision.unwrap_or("the manifest");
+    format!("create pods of {component} from the template of {template}")
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -608,13 +613,7 @@ impl fmt::Display for Step {
             Self::SetFallback {
                 component,
                 revision,
-            } => {
-                let template = revision.as_deref().unwrap_or("the manifest");
-                write!(
-                    f,
-                    "create pods of {component} from the template of {template}"
-                )
-            }
+            } => f.write_str(&falling_back(*component, revision.as_deref())),
             Self::RecreateSet { component, .. } => write!(
                 f,
                 "recreate the StatefulSet of {component} for other volumes"

@@ -131,7 +131,8 @@ fn is_open_to(node: &Node, tolerations: &[Toleration]) -> bool {
 /// The template of the set, if the pod was created from it.
 fn template_of<'a>(set: &'a StatefulSet, pod: &PodSeen) -> Option<&'a PodSpec> {
     let current = fallback::recorded(set).map(|it| it.working);
-    let is_current = pod.revision.is_some() && current.or(update_revision(set)) == pod.revision;
+    let is_current =
+        pod.revision.is_some() && current.or_else(|| update_revision(set)) == pod.revision;
     set.spec
         .as_ref()?
         .template

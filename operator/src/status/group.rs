@@ -7,7 +7,7 @@
 use super::conditions::{Conditions, Truth, find};
 use super::health::{missing_on, name_server_name};
 use super::history::{EVICTION, HAND_OVER, history};
-use super::replication::{dead_address, is_sealed, is_writable, lacking, read_routing, said};
+use super::replication::{dead_address, is_sealed, is_writable, read_routing, said, too_few};
 use super::{Facts, durability, view};
 use crate::model::units::{rounded_bytes, rounded_millis, shortened, sized, time};
 use crate::model::{
@@ -172,17 +172,10 @@ fn obstacle(facts: &Facts<'_>, index: i32, seen: &GroupSeen) -> String {
     if let Some(culprit) = seen.hung_master().and_then(|ordinal| seen.culprit(ordinal)) {
         return culprit;
     }
-    if let Some(why) = dead_address(seen) {
+    if let Some(why) = dead_address(seen).or_else(|| too_few(facts, index, seen)) {
         return why;
     }
     let master = seen.master().and_then(|ordinal| seen.broker(ordinal));
-    let is_open = master.is_some_and(|it| it.takes_sends() && !it.store_closed) && !seen.follows();
-    if let Some((has, min)) = lacking(facts, index, seen).filter(|_| is_open) {
-        let remedy = super::replication::remedy(seen, has);
-        return format!(
-            "{has} members are in sync, but replication.minInSync requires {min}: {remedy}"
-        );
-    }
     if let Some(fault) = master.and_then(|master| master.store.storage_fault.as_ref()) {
         return format!("its master cannot use its volume: {fault}");
     }

@@ -58,8 +58,19 @@ pub(super) fn lacking(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> Optio
     (sync.in_sync.len() < min).then_some((sync.in_sync.len(), min))
 }
 
+/// The message for a master that would accept sends if it had more members in sync.
+pub(super) fn too_few(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> Option<String> {
+    let master = group.broker(group.master()?)?;
+    let is_open = master.takes_sends() && !master.store_closed && !group.follows();
+    let (has, min) = lacking(facts, index, group).filter(|_| is_open)?;
+    let remedy = remedy(group, has);
+    Some(format!(
+        "{has} members are in sync, but replication.minInSync requires {min}: {remedy}"
+    ))
+}
+
 /// What ends the outage of a group whose master `has` too few members in sync.
-pub(super) fn remedy(group: &GroupSeen, has: usize) -> String {
+fn remedy(group: &GroupSeen, has: usize) -> String {
     if group.minimum.is_some_and(|it| it.in_sync as usize <= has) {
         "its master has yet to take the lower minimum".to_owned()
     } else {

@@ -370,7 +370,11 @@ impl World {
                     name: format!("{name}-{ordinal}"),
                     uid: self.uid(),
                     ordinal,
-                    revision: set.fallback.clone().or(set.update_revision.clone()),
+                    revision: set
+                        .fallback
+                        .as_ref()
+                        .or(set.update_revision.as_ref())
+                        .cloned(),
                     version: Some(self.version.clone()),
                     created_at: self.now,
                     ..PodSeen::default()
@@ -562,10 +566,7 @@ impl World {
                     replication.forget(*broker_id);
                 }
             }
-            Step::CopyMetadata { from, to } => {
-                let all = self.metadata.get(from).cloned().unwrap_or_default();
-                self.metadata.entry(*to).or_default().extend(all);
-            }
+            Step::CopyMetadata { from, to } => self.copy_metadata(*from, *to),
             Step::OpenGroup { group, ordinal } => self.permit(*group, *ordinal, "6"),
             Step::CloseGroup { group, ordinal } => self.permit(*group, *ordinal, "4"),
             Step::FencePod { .. } => self.fence(step),
@@ -624,6 +625,11 @@ impl World {
                 self.replication.remove(group);
             }
         }
+    }
+
+    fn copy_metadata(&mut self, from: i32, to: i32) {
+        let all = self.metadata.get(&from).cloned().unwrap_or_default();
+        self.metadata.entry(to).or_default().extend(all);
     }
 
     fn apply_to_controllers(&mut self, step: &Step, desired: &Desired) {

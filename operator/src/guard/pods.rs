@@ -117,6 +117,12 @@ impl Case<'_> {
                 Invariant::I4,
                 "the group is cutting over",
             )?;
+            let component = Component::Group(index);
+            self.ensure(
+                !self.before.contains(&Step::Apply { component }),
+                Invariant::I6,
+                "the group's objects have changed since it was observed",
+            )?;
             self.room_for_one_more(index)?;
         }
         let Some(sync) = &group.sync else {

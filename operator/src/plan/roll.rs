@@ -456,6 +456,10 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
         draft.step(restart(component, pod, why));
         return;
     }
+    // What is being applied may take members away, or make the pods current again.
+    if draft.plan.steps.contains(&Step::Apply { component }) {
+        return;
+    }
     let is_due = |pod: &PodSeen| may_go_now(draft, pod) || seen.has_dead_address(pod.ordinal);
     let Some(pod) = next(seen, |pod| {
         is_due(pod) && !is_left_to_move(draft, index, pod)

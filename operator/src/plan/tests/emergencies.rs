@@ -162,7 +162,10 @@ impl Run {
 }
 
 /// The seeds that break an invariant, each with its run.
-fn violations(seeds: u64, planted: Option<Planted>) -> impl Iterator<Item = (u64, Violation, Run)> {
+fn violations(
+    seeds: impl Iterator<Item = u64>,
+    planted: Option<Planted>,
+) -> impl Iterator<Item = (u64, Violation, Run)> {
     let shapes = [(1, 1), (1, 2), (2, 1), (2, 2), (2, 3), (4, 3)];
     let starts = shapes.into_iter().cartesian_product(["new-1", "old-1"]);
     let starts = starts.map(|((replicas, min_in_sync), image)| {
@@ -174,7 +177,7 @@ fn violations(seeds: u64, planted: Option<Planted>) -> impl Iterator<Item = (u64
         })
     });
     let starts = starts.collect_vec();
-    (0..seeds).filter_map(move |seed| {
+    seeds.filter_map(move |seed| {
         let mut run = starts[seed as usize % starts.len()].clone();
         run.planted = planted;
         let violation = run.live(&mut Dice(seed)).err()?;
@@ -184,7 +187,16 @@ fn violations(seeds: u64, planted: Option<Planted>) -> impl Iterator<Item = (u64
 
 #[test]
 fn no_edit_stops_sends_and_the_advice_ends_every_outage() {
-    let failed = violations(rmq_testing::effort(200, 10_000), None).take(12);
+    assert_sound(0..rmq_testing::effort(200, 10_000));
+}
+
+#[test]
+fn the_runs_that_once_failed_pass() {
+    assert_sound([2255, 2577, 2601, 4864, 4911, 5999, 6279, 9573].into_iter());
+}
+
+fn assert_sound(seeds: impl Iterator<Item = u64>) {
+    let failed = violations(seeds, None).take(12);
     let told =
         failed.map(|(seed, violation, run)| format!("seed {seed}: {violation:?}\n{}", run.tell()));
     let told = told.collect_vec();
@@ -193,7 +205,7 @@ fn no_edit_stops_sends_and_the_advice_ends_every_outage() {
 
 #[test]
 fn the_simulation_catches_a_minimum_that_needs_a_restart() {
-    let mut found = violations(200, Some(Planted::NeedsRestart));
+    let mut found = violations(0..200, Some(Planted::NeedsRestart));
     assert!(found.any(|(_, violation, run)| {
         let mut edits = run.story.iter().rev().filter(|line| !line.starts_with(' '));
         violation == Violation::AdviceFailed
@@ -206,7 +218,7 @@ fn the_simulation_catches_a_minimum_that_needs_a_restart() {
 
 #[test]
 fn the_simulation_catches_a_guard_that_judges_by_the_manifest() {
-    let mut found = violations(200, Some(Planted::JudgesByManifest));
+    let mut found = violations(0..200, Some(Planted::JudgesByManifest));
     assert!(found.any(|(_, violation, run)| {
         violation == Violation::EditStoppedSends && !run.has_old_release()
     }));

@@ -26,6 +26,8 @@ pub(crate) struct Replication {
     pub(crate) set_min: usize,
     /// Members that are in the set only for that reason.
     kept: BTreeSet<i64>,
+    /// The epoch of that set. An election leaves only members that are alive in it.
+    kept_in: i64,
     /// Under `ack: Quorum`: how many members the controllers have a next master wait for.
     pub(crate) quorum: Option<usize>,
     /// The same for the present epoch.
@@ -100,7 +102,9 @@ impl Replication {
         }
         if let Some(master) = self.master {
             self.copying.retain(|_, left| *left > 0);
-            let before = &self.in_sync | &self.kept;
+            let mut before = &self.in_sync | &self.kept;
+            before.retain(|id| self.kept_in == self.epoch || alive.contains(id));
+            self.kept_in = self.epoch;
             self.in_sync = candidates;
             for (id, left) in &mut self.copying {
                 *left -= u32::from(alive.contains(id));

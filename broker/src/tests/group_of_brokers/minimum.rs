@@ -20,7 +20,7 @@ async fn until_refused(group: &Group, master: usize) {
 
 async fn set(broker: &TestBroker, minimum: u8) {
     let line = format!("minInSyncReplicas={minimum}");
-    ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, &line).await);
+    ok(broker.ask_body(code::UPDATE_BROKER_CONFIG, line).await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

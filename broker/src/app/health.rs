@@ -86,7 +86,7 @@ fn ready(features: &Features) -> Result<(), String> {
     if !shared.peers.registrar.is_registered() {
         let (reached, known) = shared.peers.registrar.reach();
         return Err(format!(
-            "registered with only {reached} of {known} NameServers; a majority is required"
+            "registered with only {reached} of {known} NameServers so far"
         ));
     }
     Ok(())

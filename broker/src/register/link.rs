@@ -91,6 +91,11 @@ impl Link {
         self.standing == Standing::Reached
     }
 
+    /// Whether its first registration has yet to end.
+    pub(super) fn is_untried(&self) -> bool {
+        self.standing == Standing::New
+    }
+
     /// When [`Link::next`] has something to do although nothing happens.
     pub(super) fn wakes_at(&self) -> Option<Duration> {
         (!self.busy).then_some(self.due)

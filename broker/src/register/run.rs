@@ -143,10 +143,15 @@ impl Loop {
             0 => (self.links.len(), old.len()),
             own => (own, reached.len()),
         };
+        let own = self
+            .links
+            .iter()
+            .filter(|(server, _)| !self.old.contains(server));
+        let untried = own.filter(|(_, link)| link.is_untried()).count();
         *self.shared.peers.registrar.registered_old.lock() = old;
         // First, so that a broker that was seen ready knows whom to leave.
         *self.shared.peers.registrar.registered.lock() = reached;
-        self.shared.peers.registrar.publish(known, count);
+        self.shared.peers.registrar.publish(known, count, untried);
     }
 
     fn take(&mut self, ask: Ask) {

@@ -76,7 +76,7 @@ pub(super) async fn check_name_is_free(
             });
         }
     }
-    // A ready broker is registered with a majority, so half of the NameServers include one that knows it.
+    // Brokers register with every NameServer that they reach, so half of them are taken to speak for all.
     if silent.len() * 2 > servers.len() {
         return Err(RestoreError::NameServers(silent.join("; ")));
     }

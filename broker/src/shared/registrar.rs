@@ -66,6 +66,7 @@ pub(crate) struct Registrar {
     asks: mpsc::Sender<Ask>,
     reached: AtomicUsize,
     known: AtomicUsize,
+    is_registered: AtomicBool,
     is_held: AtomicBool,
     /// NameServers that have us, to leave them at the end.
     pub(crate) registered: Mutex<Vec<String>>,
@@ -76,8 +77,7 @@ pub(crate) struct Registrar {
 }
 
 impl Registrar {
-    /// The handle, and what the loop reads. `known` is the number of NameServers configured: until
-    /// a majority of them has been reached, the broker is not registered.
+    /// The handle, and what the loop reads. `known` is the number of NameServers configured.
     #[must_use]
     pub(crate) fn new(known: usize) -> (Self, mpsc::Receiver<Ask>) {
         let (asks, receiver) = mpsc::channel(ASKS_MAX);
@@ -87,6 +87,7 @@ impl Registrar {
             asks,
             reached: AtomicUsize::new(0),
             known: AtomicUsize::new(known),
+            is_registered: AtomicBool::new(known == 0),
             is_held: AtomicBool::new(false),
             registered: Mutex::default(),
         };
@@ -131,12 +132,11 @@ impl Registrar {
         let _ = self.asks.try_send(Ask::Full);
     }
 
-    /// Whether a majority of the NameServers has this broker; with none configured there is none
+    /// Whether clients can find this broker, for which one NameServer is enough. With none configured there is none
     /// to ask.
     #[must_use]
     pub(crate) fn is_registered(&self) -> bool {
-        let known = self.known.load(Ordering::Acquire);
-        known == 0 || self.reached.load(Ordering::Acquire) * 2 > known
+        self.is_registered.load(Ordering::Acquire)
     }
 
     /// NameServers that have this broker, and how many there are.
@@ -148,7 +148,12 @@ impl Registrar {
         )
     }
 
-    pub(crate) fn publish(&self, known: usize, reached: usize) {
+    /// `untried` NameServers have not ended their first registration. A broker that starts waits for them until it has
+    /// a majority of those that may be there, because whoever waits for it may ask any of them next.
+    pub(crate) fn publish(&self, known: usize, reached: usize, untried: usize) {
+        let is_enough = reached > untried || (reached > 0 && self.is_registered());
+        self.is_registered
+            .store(known == 0 || is_enough, Ordering::Release);
         self.reached.store(reached, Ordering::Release);
         self.known.store(known, Ordering::Release);
     }
@@ -184,6 +189,21 @@ mod tests {
     fn a_broker_that_has_not_registered_yet_is_registered_only_where_there_is_nobody_to_ask() {
         assert!(!Registrar::new(1).0.is_registered());
         assert!(Registrar::new(0).0.is_registered());
+    }
+
+    #[test]
+    fn one_name_server_is_enough_once_the_others_were_tried() {
+        let (registrar, _asks) = Registrar::new(3);
+        for (reached, untried, is_registered) in
+            [(1, 2, false), (1, 0, true), (1, 2, true), (0, 0, false)]
+        {
+            registrar.publish(3, reached, untried);
+            assert_eq!(
+                registrar.is_registered(),
+                is_registered,
+                "{reached} {untried}"
+            );
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use rmq_protocol::{
     body::{RegisterBrokerBody, TopicConfig, TopicConfigWrapper},
     remoting::{Command, request_code as code, response_code},
 };
-use rmq_testing::soon;
+use rmq_testing::{eventually, soon};
 use tokio::{sync::mpsc, task::JoinSet};
 
 use super::{Peer, TestBroker, ok, own_port, refused};
@@ -83,6 +83,30 @@ async fn a_topic_is_made_at_once_while_a_name_server_is_away_and_the_other_hears
     assert!(soon(seen.recv()).await.unwrap().names("T"));
     let _again = Peer::start_at(port.addr(), answer);
     while !soon(seen.recv()).await.unwrap().complete {}
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_is_ready_while_one_of_two_name_servers_has_it() {
+    let (answer, _seen) = name_server();
+    let ports = [own_port(), own_port()];
+    let first = Peer::start_at(ports[0].addr(), answer.clone());
+    let second = Peer::start_at(ports[1].addr(), answer);
+    let list = format!("{};{}", first.address(), second.address());
+    let broker = TestBroker::start_with(&format!("{SLOW}{list}")).await;
+    let reaches = async |count| {
+        let registrar = &broker.shared().peers.registrar;
+        eventually("the broker knows who has it", async || {
+            registrar.reach() == (count, 2)
+        })
+        .await;
+    };
+    reaches(2).await;
+    first.stop().await;
+    reaches(1).await;
+    assert_eq!(broker.probe().ready(), Ok(()));
+    second.stop().await;
+    reaches(0).await;
+    assert!(broker.probe().ready().unwrap_err().contains("0 of 2"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

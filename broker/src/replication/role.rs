@@ -223,11 +223,21 @@ fn lead(
     replication.ask_members.notify_one();
 
     shared.each_subsystem(|it| it.wake());
+    rouse_consumers(shared);
     tracing::info!(
         epoch = %view.epoch, %start, set = ?view.set, ?rule,
         "this broker is now the master of its group"
     );
     Ok(())
+}
+
+/// A lost node resets no connection, and Java's consumers wait 30 s for a pull. A rebalance makes them ask the former
+/// master with a timeout of 3 s, after which they close the connection and pull again.
+fn rouse_consumers(shared: &Shared) {
+    let groups = shared.sessions.consumers().group_names();
+    for group in groups {
+        shared.notify_members(&group);
+    }
 }
 
 /// Does what [`lead`] left out for a master that followed a Java master. It stays in its epoch.

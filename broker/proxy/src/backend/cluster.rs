@@ -45,7 +45,7 @@ const GROUP_ASKS_MAX: usize = 8;
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Cluster {
-    upstream: Arc<dyn Upstream>,
+    pub(super) upstream: Arc<dyn Upstream>,
     name_servers: Vec<String>,
     routes: Cache<Arc<Route>>,
     prefixed: Cache<bool>,
@@ -55,6 +55,8 @@ pub(crate) struct Cluster {
     pub(crate) asker: Asker,
     latest_masters: watch::Sender<MasterTable>,
     master_failed_at: Mutex<Option<Instant>>,
+    /// Each poll that waits at a broker holds a clone.
+    pub(super) waiting_polls: Arc<()>,
 }
 
 /// The address of each broker group's master.
@@ -91,6 +93,7 @@ impl Cluster {
             asker: Asker::new(SILENT_FOR),
             latest_masters: watch::Sender::default(),
             master_failed_at: Mutex::default(),
+            waiting_polls: Arc::default(),
         }
     }
 
@@ -518,10 +521,12 @@ impl Cluster {
         })
     }
 
-    /// Whether the NameServers respond and know a master. While an election is expected, each call asks them.
+    /// Whether the NameServers respond and know a master. While polls wait or an election is expected, each call
+    /// asks them.
     pub(crate) async fn is_reachable(self: &Arc<Self>) -> Result<(), String> {
         let failed_at = *self.master_failed_at.lock();
-        if failed_at.is_some_and(|at| at.elapsed() < ELECTION_WITHIN) {
+        let has_polls = Arc::strong_count(&self.waiting_polls) > 1;
+        if has_polls || failed_at.is_some_and(|at| at.elapsed() < ELECTION_WITHIN) {
             self.masters.doubt("");
         }
         let found = self.masters().await;

@@ -7,6 +7,7 @@
 mod cache;
 mod cluster;
 mod line;
+mod poll;
 
 use std::future::Future;
 use std::pin::Pin;

@@ -170,7 +170,7 @@ impl Tunnel {
         let cluster = &self.proxy.cluster;
         let answer = if matches!(via(request.code), Via::Waiting(_)) {
             self.registration.introduce(&*self.line, &addr).await;
-            self.line.call(&addr, request, within).await
+            cluster.poll_on(&*self.line, &addr, request, within).await
         } else {
             // These need no subscription, and would lose their order if they waited for it.
             watched(self.line.call(&addr, request, within), || {

@@ -293,7 +293,7 @@ async fn exchange(
     });
     let cmd = plan.caller.restrict(command(plan, can_resubscribe));
     let within = plan.wait + REQUEST_TIMEOUT;
-    let answer = proxy.cluster.exchange(&plan.addr, cmd, within).await;
+    let answer = proxy.cluster.poll(&plan.addr, cmd, within).await;
     if let Some((receiver, attempt)) = ordered {
         let is_served = answer.as_ref().is_ok_and(|it| {
             matches!(

@@ -6,7 +6,7 @@ use rmq_proxy::proto::v2::{self, Code};
 use rmq_testing::{eventually, soon};
 
 use crate::common::{
-    Fake, Stage, State, call, consumer, endpoints, message, named, receive, received,
+    Fake, Stage, State, call, consumer, endpoints, message, named, receive, received, record,
 };
 use crate::members::Member;
 use crate::remoting::Front;
@@ -174,6 +174,56 @@ async fn a_new_master_has_the_subscription_before_the_first_pull() {
     assert_eq!(front.stage.fake.state().beats.len(), 2);
     front.stage.fake.set(fail_over);
     assert_eq!(pulled(&front).await, resp::PULL_NOT_FOUND);
+}
+
+#[tokio::test]
+async fn polls_of_both_protocols_end_when_their_frozen_master_is_replaced() {
+    let front = Front::new(&[("a", "h:1")]).await;
+    let fake = &front.stage.fake;
+    let mut client = front.stage.client.clone();
+    fake.set(|state| state.no_wait = true);
+    front.call(heartbeat(false)).await;
+    assert_eq!(pulled(&front).await, resp::PULL_NOT_FOUND);
+    let group = rmq_protocol::body::SubscriptionGroupConfig::named("g");
+    fake.state().groups.insert("g".into(), group);
+    let mut receives = async || {
+        received(&mut client, call(receive("g", "t")))
+            .await
+            .unwrap()
+            .code()
+    };
+    assert_eq!(receives().await, Code::MessageNotFound);
+
+    fake.set(|state| state.frozen.push("h:1"));
+    let elect = async {
+        let polls = [req::POP_MESSAGE, req::PULL_MESSAGE];
+        fake.until(|state| polls.iter().all(|code| state.unanswered.contains(code)))
+            .await;
+        fake.set(|state| state.moved = Some("h:2"));
+    };
+    let both = async { tokio::join!(receives(), front.call(pull()), elect) };
+    let (popped, pull, ()) = soon(both).await;
+    assert_eq!(popped, Code::ProxyTimeout);
+    assert_eq!(pull.code, resp::SYSTEM_ERROR);
+    assert_eq!(receives().await, Code::MessageNotFound);
+    assert_eq!(pulled(&front).await, resp::PULL_NOT_FOUND);
+}
+
+#[tokio::test]
+async fn a_pop_stays_at_a_former_master_that_responds() {
+    let mut stage = Stage::new().await;
+    let fake = &stage.fake;
+    let switch_over = async {
+        fake.until(|state| state.pops_now == 1).await;
+        fake.set(|state| state.moved = Some("h:2"));
+        fake.until(|state| state.probes >= 2).await;
+        fake.set(|state| state.waiting.push_back(record(0, "", b"m")));
+    };
+    let (got, ()) = tokio::join!(
+        received(&mut stage.client, call(receive("g", "t"))),
+        switch_over
+    );
+    assert_eq!(got.unwrap().messages.len(), 1);
 }
 
 #[tokio::test]

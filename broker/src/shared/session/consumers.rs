@@ -231,6 +231,10 @@ impl<C: Clone> Consumers<C> {
         self.groups.is_empty()
     }
 
+    pub(crate) fn group_names(&self) -> Vec<String> {
+        self.groups.keys().cloned().collect()
+    }
+
     /// The groups that a connection is in, as its heartbeat would describe them.
     pub(crate) fn memberships(&self, connection: u64) -> Vec<(ConsumerData, Member<C>)> {
         let describe = |name: &String| {

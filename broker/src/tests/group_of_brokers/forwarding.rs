@@ -376,6 +376,32 @@ async fn a_consumer_that_only_a_replica_knows_is_a_member_at_the_master_and_hear
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_new_master_asks_the_consumers_that_it_knows_to_rebalance() {
+    let (mut group, master) = running(2, FORWARDS).await;
+    let (notices, mut noticed) = mpsc::channel(64);
+    let client = Client::new(ClientOptions {
+        on_request: Some(Arc::new(Notices(notices))),
+        ..ClientOptions::default()
+    });
+    let beat =
+        Command::request(code::HEART_BEAT).with_body(heartbeat("idle", "G", &["T"]).to_json());
+    let replica = group.brokers[1 - master].address().to_owned();
+    eventually("the replica knows the consumer", async || {
+        ok(client.call(&replica, beat.clone(), WITHIN).await.unwrap());
+        // It skips a group that it has not copied yet.
+        let sessions = &group.brokers[1 - master].shared().sessions;
+        sessions.consumers().client_ids("G") == ["idle"]
+    })
+    .await;
+    while noticed.try_recv().is_ok() {}
+    group.brokers[master].kill();
+    assert_eq!(
+        soon(noticed.recv()).await,
+        Some(code::NOTIFY_CONSUMER_IDS_CHANGED)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_replica_that_does_not_know_a_subscription_has_the_master_serve_the_pull() {
     let (group, master) = running(2, &format!("{FORWARDS}slaveReadEnable=true\n")).await;
     group.send_all("T", 0..3).await;

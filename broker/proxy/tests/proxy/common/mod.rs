@@ -142,6 +142,8 @@ pub(crate) struct State {
     /// Pops that found nothing return at once.
     pub no_wait: bool,
     pub pops_now: usize,
+    /// How often a broker was asked for a sign of life.
+    pub probes: usize,
     /// By how much the brokers' clock is ahead of the proxy's, in milliseconds.
     pub ahead: i64,
     /// The brokers do not say what time it is, as Java's.
@@ -417,6 +419,10 @@ impl Fake {
     async fn answer(&self, addr: &str, cmd: Command) -> Command {
         let field = |name: &str| cmd.ext.get(name).unwrap_or_default().to_owned();
         match cmd.code {
+            req::GET_KV_CONFIG => {
+                self.set(|state| state.probes += 1);
+                Command::response(0, resp::REQUEST_CODE_NOT_SUPPORTED)
+            }
             req::GET_ROUTEINFO_BY_TOPIC if addr == NEW_NAME_SERVER => {
                 Command::response(0, resp::TOPIC_NOT_EXIST)
             }

@@ -2108,11 +2108,10 @@ spec:
                     pattern: ^(/[A-Za-z0-9_-]+)+$
                     type: string
                   podTemplate:
-                    description: Customization of the console pod.
+                    description: Customization of the console pod, with the fields of `brokers.podTemplate`.
                     nullable: true
                     properties:
                       affinity:
-                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -2501,18 +2500,13 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: >-
-                          Must be true to use `hostNetwork`, `hostPath` volumes or a token of
-                          `serviceAccountName`.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -2573,7 +2567,6 @@ spec:
                         maxItems: 128
                         type: array
                       envFrom:
-                        description: Sources of further variables, as in a Pod.
                         items:
                           properties:
                             configMapRef:
@@ -2601,22 +2594,16 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: |-
-                          User and group that the processes run as and that own the files. Both must be at least 1, so
-                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -2626,30 +2613,21 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: |-
-                          Init containers, which run to completion in order before the server starts. Each is named
-                          `init-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -2711,7 +2689,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -2739,19 +2716,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -2807,42 +2781,34 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
-                        description: Name of a PriorityClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       runtimeClassName:
-                        description: Name of a RuntimeClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       schedulerName:
-                        description: Name of the scheduler.
                         maxLength: 253
                         nullable: true
                         type: string
                       securityContext:
-                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -2852,7 +2818,6 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -2868,37 +2833,25 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: >-
-                          Name of your own ServiceAccount. The one that the operator creates has no
-                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: |-
-                          Sidecar containers, which start before the server and stop after it. Each is named
-                          `sidecar-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -2960,7 +2913,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -2988,19 +2940,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -3054,7 +3003,6 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -3072,9 +3020,6 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: >-
-                          Topology spread constraints, as in a Pod. They replace those derived from
-                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -3126,18 +3071,14 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: Additional volumes to mount in the server container.
                         items:
-                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             csi:
-                              description: Ephemeral volume of a CSI driver, as in a Pod.
                               nullable: true
                               properties:
                                 driver:
@@ -3161,39 +3102,31 @@ spec:
                               - driver
                               type: object
                             emptyDirSize:
-                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             persistentVolumeClaim:
-                              description: Name of the PVC to mount. All pods of the role share it.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             projected:
-                              description: >-
-                                ConfigMaps, Secrets, pod fields and tokens, as in a Pod. A token needs an
-                                `audience`.
                               nullable: true
                               properties:
                                 defaultMode:
@@ -3319,10 +3252,8 @@ spec:
                               type: object
                             readOnly:
                               default: true
-                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -3457,11 +3388,10 @@ spec:
                         duration(self.detectTimeout) >= duration(self.masterLease) + duration('1s') &&
                         duration(self.detectTimeout) <= duration('120s')
                   podTemplate:
-                    description: Customization of the controller pods.
+                    description: Customization of the controller pods, with the fields of `brokers.podTemplate`.
                     nullable: true
                     properties:
                       affinity:
-                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -3850,18 +3780,13 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: >-
-                          Must be true to use `hostNetwork`, `hostPath` volumes or a token of
-                          `serviceAccountName`.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -3922,7 +3847,6 @@ spec:
                         maxItems: 128
                         type: array
                       envFrom:
-                        description: Sources of further variables, as in a Pod.
                         items:
                           properties:
                             configMapRef:
@@ -3950,22 +3874,16 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: |-
-                          User and group that the processes run as and that own the files. Both must be at least 1, so
-                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -3975,30 +3893,21 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: |-
-                          Init containers, which run to completion in order before the server starts. Each is named
-                          `init-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -4060,7 +3969,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -4088,19 +3996,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -4156,42 +4061,34 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
-                        description: Name of a PriorityClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       runtimeClassName:
-                        description: Name of a RuntimeClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       schedulerName:
-                        description: Name of the scheduler.
                         maxLength: 253
                         nullable: true
                         type: string
                       securityContext:
-                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -4201,7 +4098,6 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -4217,37 +4113,25 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: >-
-                          Name of your own ServiceAccount. The one that the operator creates has no
-                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: |-
-                          Sidecar containers, which start before the server and stop after it. Each is named
-                          `sidecar-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -4309,7 +4193,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -4337,19 +4220,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -4403,7 +4283,6 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -4421,9 +4300,6 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: >-
-                          Topology spread constraints, as in a Pod. They replace those derived from
-                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -4475,18 +4351,14 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: Additional volumes to mount in the server container.
                         items:
-                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             csi:
-                              description: Ephemeral volume of a CSI driver, as in a Pod.
                               nullable: true
                               properties:
                                 driver:
@@ -4510,39 +4382,31 @@ spec:
                               - driver
                               type: object
                             emptyDirSize:
-                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             persistentVolumeClaim:
-                              description: Name of the PVC to mount. All pods of the role share it.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             projected:
-                              description: >-
-                                ConfigMaps, Secrets, pod fields and tokens, as in a Pod. A token needs an
-                                `audience`.
                               nullable: true
                               properties:
                                 defaultMode:
@@ -4668,10 +4532,8 @@ spec:
                               type: object
                             readOnly:
                               default: true
-                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -4848,11 +4710,10 @@ spec:
                     minLength: 1
                     type: string
                   podTemplate:
-                    description: Customization of the dashboard pod.
+                    description: Customization of the dashboard pod, with the fields of `brokers.podTemplate`.
                     nullable: true
                     properties:
                       affinity:
-                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -5241,18 +5102,13 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: >-
-                          Must be true to use `hostNetwork`, `hostPath` volumes or a token of
-                          `serviceAccountName`.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -5313,7 +5169,6 @@ spec:
                         maxItems: 128
                         type: array
                       envFrom:
-                        description: Sources of further variables, as in a Pod.
                         items:
                           properties:
                             configMapRef:
@@ -5341,22 +5196,16 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: |-
-                          User and group that the processes run as and that own the files. Both must be at least 1, so
-                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -5366,30 +5215,21 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: |-
-                          Init containers, which run to completion in order before the server starts. Each is named
-                          `init-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -5451,7 +5291,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -5479,19 +5318,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -5547,42 +5383,34 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
-                        description: Name of a PriorityClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       runtimeClassName:
-                        description: Name of a RuntimeClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       schedulerName:
-                        description: Name of the scheduler.
                         maxLength: 253
                         nullable: true
                         type: string
                       securityContext:
-                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -5592,7 +5420,6 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -5608,37 +5435,25 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: >-
-                          Name of your own ServiceAccount. The one that the operator creates has no
-                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: |-
-                          Sidecar containers, which start before the server and stop after it. Each is named
-                          `sidecar-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -5700,7 +5515,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -5728,19 +5542,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -5794,7 +5605,6 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -5812,9 +5622,6 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: >-
-                          Topology spread constraints, as in a Pod. They replace those derived from
-                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -5866,18 +5673,14 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: Additional volumes to mount in the server container.
                         items:
-                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             csi:
-                              description: Ephemeral volume of a CSI driver, as in a Pod.
                               nullable: true
                               properties:
                                 driver:
@@ -5901,39 +5704,31 @@ spec:
                               - driver
                               type: object
                             emptyDirSize:
-                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             persistentVolumeClaim:
-                              description: Name of the PVC to mount. All pods of the role share it.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             projected:
-                              description: >-
-                                ConfigMaps, Secrets, pod fields and tokens, as in a Pod. A token needs an
-                                `audience`.
                               nullable: true
                               properties:
                                 defaultMode:
@@ -6059,10 +5854,8 @@ spec:
                               type: object
                             readOnly:
                               default: true
-                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -6481,11 +6274,10 @@ spec:
                     maxItems: 9
                     type: array
                   podTemplate:
-                    description: Customization of the NameServer pods.
+                    description: Customization of the NameServer pods, with the fields of `brokers.podTemplate`.
                     nullable: true
                     properties:
                       affinity:
-                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -6874,18 +6666,13 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: >-
-                          Must be true to use `hostNetwork`, `hostPath` volumes or a token of
-                          `serviceAccountName`.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -6946,7 +6733,6 @@ spec:
                         maxItems: 128
                         type: array
                       envFrom:
-                        description: Sources of further variables, as in a Pod.
                         items:
                           properties:
                             configMapRef:
@@ -6974,22 +6760,16 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: |-
-                          User and group that the processes run as and that own the files. Both must be at least 1, so
-                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -6999,30 +6779,21 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: |-
-                          Init containers, which run to completion in order before the server starts. Each is named
-                          `init-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -7084,7 +6855,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -7112,19 +6882,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -7180,42 +6947,34 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
-                        description: Name of a PriorityClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       runtimeClassName:
-                        description: Name of a RuntimeClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       schedulerName:
-                        description: Name of the scheduler.
                         maxLength: 253
                         nullable: true
                         type: string
                       securityContext:
-                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -7225,7 +6984,6 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -7241,37 +6999,25 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: >-
-                          Name of your own ServiceAccount. The one that the operator creates has no
-                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: |-
-                          Sidecar containers, which start before the server and stop after it. Each is named
-                          `sidecar-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -7333,7 +7079,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -7361,19 +7106,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -7427,7 +7169,6 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -7445,9 +7186,6 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: >-
-                          Topology spread constraints, as in a Pod. They replace those derived from
-                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -7499,18 +7237,14 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: Additional volumes to mount in the server container.
                         items:
-                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             csi:
-                              description: Ephemeral volume of a CSI driver, as in a Pod.
                               nullable: true
                               properties:
                                 driver:
@@ -7534,39 +7268,31 @@ spec:
                               - driver
                               type: object
                             emptyDirSize:
-                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             persistentVolumeClaim:
-                              description: Name of the PVC to mount. All pods of the role share it.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             projected:
-                              description: >-
-                                ConfigMaps, Secrets, pod fields and tokens, as in a Pod. A token needs an
-                                `audience`.
                               nullable: true
                               properties:
                                 defaultMode:
@@ -7692,10 +7418,8 @@ spec:
                               type: object
                             readOnly:
                               default: true
-                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -8035,11 +7759,10 @@ spec:
                     - Local
                     type: string
                   podTemplate:
-                    description: Customization of the proxy pods.
+                    description: Customization of the proxy pods, with the fields of `brokers.podTemplate`.
                     nullable: true
                     properties:
                       affinity:
-                        description: Affinity, as in a Pod. It is added to the rules derived from `placement`.
                         nullable: true
                         properties:
                           nodeAffinity:
@@ -8428,18 +8151,13 @@ spec:
                         type: object
                       allowHostAccess:
                         default: false
-                        description: >-
-                          Must be true to use `hostNetwork`, `hostPath` volumes or a token of
-                          `serviceAccountName`.
                         type: boolean
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Additional pod annotations. The operator's own annotations take precedence.
                         maxProperties: 64
                         type: object
                       env:
-                        description: Additional environment variables of the server container, as in a Pod.
                         items:
                           properties:
                             name:
@@ -8500,7 +8218,6 @@ spec:
                         maxItems: 128
                         type: array
                       envFrom:
-                        description: Sources of further variables, as in a Pod.
                         items:
                           properties:
                             configMapRef:
@@ -8528,22 +8245,16 @@ spec:
                         type: array
                       hostNetwork:
                         default: false
-                        description: Whether the pods use the host network. Requires `allowHostAccess`.
                         type: boolean
                       identity:
-                        description: |-
-                          User and group that the processes run as and that own the files. Both must be at least 1, so
-                          nothing runs as root.
                         nullable: true
                         properties:
                           group:
-                            description: Group ID, which also owns the files on volumes.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
                             type: integer
                           user:
-                            description: User ID.
                             format: int64
                             maximum: 2147483647.0
                             minimum: 1.0
@@ -8553,30 +8264,21 @@ spec:
                         - user
                         type: object
                       initContainers:
-                        description: |-
-                          Init containers, which run to completion in order before the server starts. Each is named
-                          `init-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -8638,7 +8340,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -8666,19 +8367,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -8734,42 +8432,34 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: Additional pod labels. The operator's own labels take precedence.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           type: string
-                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
-                        description: Name of a PriorityClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       runtimeClassName:
-                        description: Name of a RuntimeClass.
                         maxLength: 253
                         nullable: true
                         type: string
                       schedulerName:
-                        description: Name of the scheduler.
                         maxLength: 253
                         nullable: true
                         type: string
                       securityContext:
-                        description: Settings of the pod's `securityContext` in addition to `identity`.
                         nullable: true
                         properties:
                           seLinuxLevel:
-                            description: SELinux level, as `seLinuxOptions.level` in a Pod.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
                           supplementalGroups:
-                            description: Additional group IDs of the processes.
                             items:
                               format: int64
                               maximum: 2147483647.0
@@ -8779,7 +8469,6 @@ spec:
                             nullable: true
                             type: array
                           sysctls:
-                            description: Sysctls, as in a Pod. Nodes reject those that they consider unsafe.
                             items:
                               properties:
                                 name:
@@ -8795,37 +8484,25 @@ spec:
                             type: array
                         type: object
                       serviceAccountName:
-                        description: >-
-                          Name of your own ServiceAccount. The one that the operator creates has no
-                          permissions.
                         maxLength: 253
                         nullable: true
                         type: string
                       sidecars:
-                        description: |-
-                          Sidecar containers, which start before the server and stop after it. Each is named
-                          `sidecar-NAME` in the pod.
                         items:
-                          description: |-
-                            An additional container. It has the same security restrictions as the server container, and
-                            mounts `volumes` but not the server's data.
                           properties:
                             args:
-                              description: Arguments, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             command:
-                              description: Entrypoint, as in a Pod.
                               items:
                                 type: string
                               maxItems: 64
                               nullable: true
                               type: array
                             env:
-                              description: Environment variables, as in a Pod.
                               items:
                                 properties:
                                   name:
@@ -8887,7 +8564,6 @@ spec:
                               nullable: true
                               type: array
                             envFrom:
-                              description: Sources of further variables, as in a Pod.
                               items:
                                 properties:
                                   configMapRef:
@@ -8915,19 +8591,16 @@ spec:
                               nullable: true
                               type: array
                             image:
-                              description: Image with a tag or digest. Defaults to the cluster's image.
                               maxLength: 512
                               minLength: 1
                               nullable: true
                               type: string
                             name:
-                              description: Name of the container.
                               maxLength: 55
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             resources:
-                              description: Resource requests and limits, in the same form as the server's `resources`.
                               nullable: true
                               properties:
                                 limits:
@@ -8981,7 +8654,6 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       tolerations:
-                        description: Tolerations, as in a Pod.
                         items:
                           properties:
                             effect:
@@ -8999,9 +8671,6 @@ spec:
                         maxItems: 64
                         type: array
                       topologySpreadConstraints:
-                        description: >-
-                          Topology spread constraints, as in a Pod. They replace those derived from
-                          `placement`.
                         items:
                           properties:
                             labelSelector:
@@ -9053,18 +8722,14 @@ spec:
                         maxItems: 16
                         type: array
                       volumes:
-                        description: Additional volumes to mount in the server container.
                         items:
-                          description: An additional volume and its mount point.
                           properties:
                             configMap:
-                              description: Name of the ConfigMap to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             csi:
-                              description: Ephemeral volume of a CSI driver, as in a Pod.
                               nullable: true
                               properties:
                                 driver:
@@ -9088,39 +8753,31 @@ spec:
                               - driver
                               type: object
                             emptyDirSize:
-                              description: Size of an `emptyDir` volume, which lasts as long as the pod.
                               maxLength: 24
                               nullable: true
                               pattern: ^[0-9]+(\.[0-9]{1,3})?(k|M|G|T|P|Ki|Mi|Gi|Ti|Pi)?$
                               type: string
                             hostPath:
-                              description: Directory on the node to mount. Requires `allowHostAccess`.
                               maxLength: 1024
                               minLength: 1
                               nullable: true
                               type: string
                             mountPath:
-                              description: Path at which the volume is mounted in the container.
                               maxLength: 255
                               minLength: 2
                               pattern: ^/[^:]*$
                               type: string
                             name:
-                              description: Name of the volume in the pod.
                               maxLength: 63
                               minLength: 1
                               pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
                             persistentVolumeClaim:
-                              description: Name of the PVC to mount. All pods of the role share it.
                               maxLength: 253
                               minLength: 1
                               nullable: true
                               type: string
                             projected:
-                              description: >-
-                                ConfigMaps, Secrets, pod fields and tokens, as in a Pod. A token needs an
-                                `audience`.
                               nullable: true
                               properties:
                                 defaultMode:
@@ -9246,10 +8903,8 @@ spec:
                               type: object
                             readOnly:
                               default: true
-                              description: Whether the volume is mounted read-only.
                               type: boolean
                             secret:
-                              description: Name of the Secret to mount.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -10203,6 +9858,11 @@ spec:
                     description: Desired number of groups.
                     format: int32
                     type: integer
+                  existing:
+                    default: 0
+                    description: Number of groups that exist, whether they are ready or not. Autoscalers read it.
+                    format: int32
+                    type: integer
                   readable:
                     default: 0
                     description: Number of groups that serve pulls.
@@ -10465,6 +10125,12 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              operatorLease:
+                description: >-
+                  The operator's Lease, as `NAMESPACE/NAME`. While nobody renews it, this status
+                  is stale.
+                nullable: true
+                type: string
               operatorVersion:
                 description: Version of the operator that wrote this status.
                 nullable: true
@@ -10867,5 +10533,5 @@ spec:
       scale:
         labelSelectorPath: .status.selector
         specReplicasPath: .spec.brokers.groups
-        statusReplicasPath: .status.groups.ready
+        statusReplicasPath: .status.groups.existing
       status: {}

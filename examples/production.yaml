@@ -3,8 +3,8 @@
 #   kubectl apply -f examples/production.yaml
 #   rocketmq up examples/production.yaml      # on this host; prints a note for each setting it ignores
 #
-# On a single host, the second proxy and the volume sizes are ignored. The NameServers, controllers
-# and all members of each broker group run with the same configuration: 16 processes in total.
+# On a single host, the second proxy, the volume sizes and the memory are ignored. The NameServers,
+# controllers and all members of each broker group run with the same configuration: 16 processes in total.
 apiVersion: rocketmq.rs/v1alpha1
 kind: RocketMQCluster
 metadata:
@@ -35,6 +35,11 @@ spec:
     storage:
       # Volume size of each broker. Lowering it later moves the brokers to new volumes.
       size: 200Gi
+    resources:
+      # A broker's memory is mostly page cache. Without a limit it grows beyond the request, and a node
+      # that is short of memory evicts such pods first. See docs/operate/sizing.md.
+      requests: {memory: 2Gi}
+      limits: {memory: 2Gi}
     # Async acknowledges a send once the message is in the page cache, where it survives a process
     # crash. Sync waits until it is on disk, where it survives a power failure, at a lower rate.
     flush: Sync

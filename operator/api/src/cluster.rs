@@ -56,7 +56,7 @@ use std::collections::BTreeMap;
     category = "rocketmq",
     scale(
         spec_replicas_path = ".spec.brokers.groups",
-        status_replicas_path = ".status.groups.ready",
+        status_replicas_path = ".status.groups.existing",
         label_selector_path = ".status.selector"
     ),
     printcolumn(
@@ -332,7 +332,8 @@ pub struct NameServerSpec {
     /// Resource requests and limits of each NameServer.
     pub resources: Option<ResourcesSpec>,
 
-    /// Customization of the NameServer pods.
+    /// Customization of the NameServer pods, with the fields of `brokers.podTemplate`.
+    #[schemars(transform = pod::without_descriptions)]
     pub pod_template: Option<Box<PodTemplate>>,
 }
 
@@ -359,7 +360,8 @@ pub struct ControllerSpec {
     /// Resource requests and limits of each controller.
     pub resources: Option<ResourcesSpec>,
 
-    /// Customization of the controller pods.
+    /// Customization of the controller pods, with the fields of `brokers.podTemplate`.
+    #[schemars(transform = pod::without_descriptions)]
     pub pod_template: Option<Box<PodTemplate>>,
 }
 

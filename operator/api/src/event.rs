@@ -42,6 +42,8 @@ words! {
         ControllersScaled,
         /// The loss of one zone would stop a group.
         ZoneLossStopsGroup,
+        /// Brokers can use more memory than they request.
+        MemoryUnbounded,
         /// A disk grows.
         VolumeExpanding,
         /// A disk is gone, or was deleted and goes with its pod, and what follows.
@@ -157,6 +159,7 @@ impl EventReason {
             Self::InvalidSpec
             | Self::ConfigRejected
             | Self::ZoneLossStopsGroup
+            | Self::MemoryUnbounded
             | Self::RolloutHalted
             | Self::VolumeLost
             | Self::VolumeKept

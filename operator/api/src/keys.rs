@@ -51,6 +51,8 @@ pub const ANNOTATION_FALLBACK: &str = "rocketmq.rs/fallback";
 pub const ANNOTATION_MADE_FOR: &str = "rocketmq.rs/made-for";
 /// Annotation of the NameServers' Service, written by the operator: the UID of a pod that it has replaced.
 pub const ANNOTATION_REPLACED_POD: &str = "rocketmq.rs/replaced-pod";
+/// Annotation of the operator's Lease, written by its holder: the namespaces that it watches, or nothing for all.
+pub const ANNOTATION_NAMESPACES: &str = "rocketmq.rs/namespaces";
 /// Annotation of a lost member's Service, written by the operator: the pod that answers in its place.
 pub const ANNOTATION_STAND_IN: &str = "rocketmq.rs/stand-in";
 /// Annotation of a BrokerGroup: `true` lets clients send to it no more.

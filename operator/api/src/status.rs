@@ -23,6 +23,8 @@ pub struct RocketMQClusterStatus {
     pub observed_generation: Option<i64>,
     /// Version of the operator that wrote this status.
     pub operator_version: Option<String>,
+    /// The operator's Lease, as `NAMESPACE/NAME`. While nobody renews it, this status is stale.
+    pub operator_lease: Option<String>,
     /// Current and target versions of the servers.
     pub version: Option<VersionStatus>,
     /// One word for people; derived from the conditions.
@@ -195,6 +197,8 @@ pub struct ControllersStatus {
 pub struct GroupCounts {
     /// Desired number of groups.
     pub desired: i32,
+    /// Number of groups that exist, whether they are ready or not. Autoscalers read it.
+    pub existing: i32,
     /// Number of groups whose members are all ready.
     pub ready: i32,
     /// `ready/desired`, for `kubectl get`.

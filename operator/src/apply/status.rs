@@ -14,10 +14,14 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 /// A status gets these fields without any new field in its spec, so a CRD that was not upgraded yet may lack them.
-const CONFIRMATION_FIELDS: [&str; 3] = [
-    "pendingConfirmations",
-    "confirmationRound",
-    "givenUpArchives",
+/// Each list has those of one release, as JSON pointers.
+const ADDED_FIELDS: [&[&str]; 2] = [
+    &[
+        "/pendingConfirmations",
+        "/confirmationRound",
+        "/givenUpArchives",
+    ],
+    &["/operatorLease", "/groups/existing"],
 ];
 
 /// Writes status.
@@ -57,16 +61,16 @@ impl StatusWriter {
         };
         let old = old.map(plain);
         let mut new = plain(status);
-        let written = self.write_json(object, old.as_ref(), &new).await;
-        if let Err(ApplyError::Status { source: kube::Error::Api(refusal), .. }) = &written
-            // Server-side apply names an undeclared field only in its message.
-            && CONFIRMATION_FIELDS.iter().any(|field| refusal.message.contains(field))
-            && let Some(fields) = new.as_object_mut()
-        {
-            fields.retain(|field, _| !CONFIRMATION_FIELDS.contains(&field.as_str()));
-            return self.write_json(object, old.as_ref(), &new).await;
+        loop {
+            let written = self.write_json(object, old.as_ref(), &new).await;
+            match &written {
+                Err(ApplyError::Status {
+                    source: kube::Error::Api(refusal),
+                    ..
+                }) if drop_undeclared(&mut new, &refusal.message) => {}
+                _ => return written,
+            }
         }
-        written
     }
 
     async fn write_json<K>(
@@ -106,6 +110,21 @@ impl StatusWriter {
             }),
         }
     }
+}
+
+/// Removes the fields of each release that a refusal names, and returns whether the status had any. Server-side apply
+/// names an undeclared field only in its message.
+fn drop_undeclared(status: &mut Value, refusal: &str) -> bool {
+    let is_named = |field: &&str| refusal.contains(&field.replace('/', "."));
+    let undeclared = ADDED_FIELDS
+        .into_iter()
+        .filter(|all| all.iter().any(is_named));
+    let mut has_dropped = false;
+    for (parent, name) in undeclared.flatten().filter_map(|it| it.rsplit_once('/')) {
+        let fields = status.pointer_mut(parent).and_then(Value::as_object_mut);
+        has_dropped |= fields.and_then(|it| it.remove(name)).is_some();
+    }
+    has_dropped
 }
 
 /// With the UID, so that a status is never written onto an object that took the place of another.

@@ -277,3 +277,20 @@ async fn an_older_crd_gets_the_status_without_its_confirmations() {
     let (second, ()) = tokio::join!(requests, writes);
     assert_eq!(second.body["status"], stored);
 }
+
+#[tokio::test]
+async fn the_crd_of_the_last_release_gets_the_status_without_only_the_fields_that_it_lacks() {
+    let (client, mut server) = pair();
+    let writer = StatusWriter::new(client);
+    let cluster = cluster();
+    let status = json!({"confirmationRound": 1, "operatorLease": "a/b", "groups": {"existing": 2, "ready": 1}});
+    let requests = async {
+        let refusal = ".status.groups.existing: field not declared in schema";
+        server.refuse(500, refusal).await;
+        server.answer(200, json!(cluster)).await
+    };
+    let (second, written) = tokio::join!(requests, writer.write(&cluster, None, &status));
+    assert!(written.unwrap());
+    let kept = json!({"confirmationRound": 1, "groups": {"ready": 1}});
+    assert_eq!(second.body["status"], kept);
+}

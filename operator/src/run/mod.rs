@@ -3,7 +3,10 @@
 //! Each object has a task. Periodic reconciles start one by one, and those of changed objects overtake them
 //! (`runtime/turns.rs`).
 //!
-//! **Invariant:** only the holder of the lease writes, and an operator that loses the lease stands by.
+//! **Invariant:** only the holder of the lease reconciles, and an operator that loses the lease stands by. All that
+//! a [standby] writes is the Service of a lost member.
+
+mod standby;
 
 pub use crate::reconcile::cluster::preview::{Edit, ObjectChange, Preview, PreviewError, preview};
 pub use crate::runtime::guarded::Guarded;
@@ -11,7 +14,7 @@ pub use crate::runtime::health::OperatorProbe;
 pub use crate::runtime::lease::LeaseError;
 pub use crate::runtime::options::OperatorOptions;
 pub use crate::runtime::scope::ListError;
-pub use crate::runtime::time_limit::time_limited;
+pub use crate::runtime::time_limit::{close_silent_connections, time_limited};
 
 use crate::reconcile::cluster::stand_in;
 use crate::reconcile::namespace::{release_when_deleted, until_lost};
@@ -20,7 +23,7 @@ use crate::runtime::control::{self, Reconcile};
 use crate::runtime::health;
 use crate::runtime::lease::Candidate;
 use crate::runtime::metrics::Metrics;
-use crate::runtime::scope::{Queue, Watches};
+use crate::runtime::scope::{Queue, Queues, Stores, Watches};
 use crate::runtime::store::Store;
 use kube::Client;
 use std::sync::Arc;
@@ -81,13 +84,14 @@ impl Operator {
         let candidate = self.options.lease.as_ref().map(|name| {
             let namespace = &self.options.site.operator_namespace;
             Candidate::new(self.client.clone(), namespace, name, &self.options.identity)
+                .watching(&self.options.namespaces)
         });
         let result = loop {
             self.state.stands_by();
             if let Some(candidate) = &candidate {
                 tokio::select! {
                     biased;
-                    () = stopped(stop.clone()) => return Ok(()),
+                    () = Box::pin(self.stand_by(candidate.leader(), stop.clone())) => return Ok(()),
                     led = candidate.lead() => led?,
                 }
             }
@@ -109,11 +113,7 @@ impl Operator {
     async fn work(&self, stop: watch::Receiver<bool>) -> Result<(), RunError> {
         let mut watches = JoinSet::new();
         let mut loops = JoinSet::new();
-        let scopes: Vec<Option<String>> = if self.options.namespaces.is_empty() {
-            vec![None]
-        } else {
-            self.options.namespaces.iter().cloned().map(Some).collect()
-        };
+        let scopes = self.scopes();
         let unread = Arc::new(AtomicUsize::new(scopes.len()));
         let mut contexts = Vec::new();
         for namespace in scopes {
@@ -138,6 +138,38 @@ impl Operator {
         Ok(())
     }
 
+    /// Each watched namespace, or `None` for all.
+    fn scopes(&self) -> Vec<Option<String>> {
+        if self.options.namespaces.is_empty() {
+            vec![None]
+        } else {
+            self.options.namespaces.iter().cloned().map(Some).collect()
+        }
+    }
+
+    fn watch(&self, namespace: Option<String>, tasks: &mut JoinSet<()>) -> (Stores, Queues) {
+        Watches {
+            client: self.client.clone(),
+            namespace,
+            teams: &self.options.teams,
+            tasks,
+            metrics: self.metrics.clone(),
+            nodes: self.options.nodes,
+        }
+        .begin()
+    }
+
+    fn context(&self, namespace: Option<String>, stores: Stores) -> Arc<Context> {
+        let mut context = Context::new(
+            self.client.clone(),
+            stores,
+            self.metrics.clone(),
+            Arc::clone(&self.options),
+        );
+        context.namespace = namespace;
+        Arc::new(context)
+    }
+
     fn begin(
         &self,
         namespace: Option<String>,
@@ -146,23 +178,8 @@ impl Operator {
         loops: &mut JoinSet<()>,
         stop: &watch::Receiver<bool>,
     ) -> Arc<Context> {
-        let (stores, queues) = Watches {
-            client: self.client.clone(),
-            namespace: namespace.clone(),
-            teams: &self.options.teams,
-            tasks: watches,
-            metrics: self.metrics.clone(),
-            nodes: self.options.nodes,
-        }
-        .begin();
-        let mut context = Context::new(
-            self.client.clone(),
-            stores.clone(),
-            self.metrics.clone(),
-            Arc::clone(&self.options),
-        );
-        context.namespace = namespace;
-        let context = Arc::new(context);
+        let (stores, queues) = self.watch(namespace.clone(), watches);
+        let context = self.context(namespace, stores.clone());
         // One waits and tells all: of several who wait for a store itself only the last is woken.
         let (known, ready) = watch::channel(false);
         let state = Arc::clone(&self.state);

@@ -53,6 +53,7 @@ mod teams;
 mod turns;
 mod users;
 mod versions;
+mod watches;
 
 use super::Operator;
 use crate::apply::mock::{self, Asked, Server};
@@ -514,6 +515,15 @@ async fn a_cluster_is_made_in_a_few_passes_and_at_rest_nothing_is_written() {
     );
     assert_eq!(cluster["status"]["observedGeneration"], 1);
     assert_eq!(pass(&mut world, usize::MAX).await, Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn groups_that_are_down_still_count_for_an_autoscaler() {
+    let mut world = World::new();
+    to_rest(&mut world).await;
+    let groups = &world.objects[&path(Kind::RocketMQCluster, "shop")]["status"]["groups"];
+    assert_eq!(groups["ready"], 0);
+    assert_eq!(groups["existing"], 2);
 }
 
 #[tokio::test]

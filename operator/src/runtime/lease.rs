@@ -6,11 +6,13 @@
 //! coordination, not fencing: every write of the operator is safe if two operators overlap.
 
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::PostParams;
-use kube::{Api, Client, Error as ApiError};
+use kube::{Api, Client, Error as ApiError, ResourceExt as _};
+use rmq_operator_api::keys::ANNOTATION_NAMESPACES;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 /// How long a lease is valid without being renewed.
@@ -21,8 +23,24 @@ const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// How long a standby waits for one call. With [`RENEW_DEADLINE`] it is shorter than [`VALID`], so a lease
 /// that was taken slowly is still valid until its first renewal is due.
 const CALL_DEADLINE: Duration = Duration::from_secs(4);
-/// Between two looks at the lease.
+/// Between two renewals.
 const PERIOD: Duration = Duration::from_secs(2);
+/// Between two reads of a standby.
+const STANDBY_PERIOD: Duration = Duration::from_secs(1);
+/// A leader whose lease stays unchanged for this long has missed a renewal. That is about the time in which the
+/// controllers replace a master that was on the same node.
+const RENEWAL_LATE: Duration = Duration::from_secs(3);
+
+/// What a standby knows of the leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Leader {
+    /// No other operator was seen to hold the lease.
+    #[default]
+    Unknown,
+    Renews,
+    /// It has missed a renewal, and its lease is still valid.
+    Late,
+}
 
 /// Why somebody is not, or no longer, the leader.
 #[derive(Debug, thiserror::Error)]
@@ -50,6 +68,9 @@ pub(crate) struct Candidate {
     api: Api<Lease>,
     name: String,
     identity: String,
+    /// The value of [`ANNOTATION_NAMESPACES`].
+    namespaces: String,
+    leader: watch::Sender<Leader>,
 }
 
 /// What to do about a lease.
@@ -89,7 +110,22 @@ impl Candidate {
             api: Api::namespaced(client, namespace),
             name: name.to_owned(),
             identity: identity.to_owned(),
+            namespaces: String::new(),
+            leader: watch::Sender::default(),
         }
+    }
+
+    /// The same for an operator that watches only these namespaces. Its lease says nothing of the others.
+    pub(crate) fn watching(self, namespaces: &[String]) -> Self {
+        Self {
+            namespaces: namespaces.join(","),
+            ..self
+        }
+    }
+
+    /// Follows what [`Self::lead`] sees while it waits.
+    pub(crate) fn leader(&self) -> watch::Receiver<Leader> {
+        self.leader.subscribe()
     }
 
     /// Waits until this one leads.
@@ -107,10 +143,18 @@ impl Candidate {
                     }
                     let spec = lease.as_ref().and_then(|lease| lease.spec.as_ref());
                     let verdict = evaluate(spec, &self.identity, since.elapsed());
-                    if verdict != Verdict::Wait {
+                    if verdict == Verdict::Wait {
+                        let is_late = since.elapsed() >= RENEWAL_LATE;
+                        self.leader.send_replace(if is_late {
+                            Leader::Late
+                        } else {
+                            Leader::Renews
+                        });
+                    } else {
                         let written = timeout(CALL_DEADLINE, self.write(lease, verdict));
                         if matches!(written.await, Ok(Ok(()))) {
                             tracing::info!(lease = self.name, identity = self.identity, "leading");
+                            self.leader.send_replace(Leader::Unknown);
                             return Ok(());
                         }
                     }
@@ -126,7 +170,7 @@ impl Candidate {
                     tracing::warn!(lease = self.name, %error, "cannot read the lease");
                 }
             }
-            tokio::time::sleep(PERIOD).await;
+            tokio::time::sleep(STANDBY_PERIOD).await;
         }
     }
 
@@ -213,20 +257,21 @@ impl Candidate {
             spec.lease_transitions = spec.lease_transitions.map(|turns| turns.saturating_add(1));
         }
         let params = PostParams::default();
-        if let Some(mut lease) = lease {
+        let exists = lease.is_some();
+        let mut lease = lease.unwrap_or_default();
+        lease.metadata.name = Some(self.name.clone());
+        lease.spec = Some(spec);
+        let annotations = lease.annotations_mut();
+        annotations.insert(ANNOTATION_NAMESPACES.to_owned(), self.namespaces.clone());
+        if exists {
             // With the resource version that was read: whoever writes second is refused.
-            lease.spec = Some(spec);
-            self.api.replace(&self.name, &params, &lease).await?;
-            return Ok(());
+            self.api
+                .replace(&self.name, &params, &lease)
+                .await
+                .map(drop)
+        } else {
+            self.api.create(&params, &lease).await.map(drop)
         }
-        let lease = Lease {
-            metadata: ObjectMeta {
-                name: Some(self.name.clone()),
-                ..ObjectMeta::default()
-            },
-            spec: Some(spec),
-        };
-        self.api.create(&params, &lease).await.map(drop)
     }
 
     fn lost(&self, reason: &str) -> LeaseError {
@@ -273,7 +318,8 @@ mod tests {
     #[tokio::test]
     async fn a_free_lease_is_taken_with_the_version_that_was_read() {
         let (client, mut server) = pair();
-        let candidate = Candidate::new(client, "ns", "l", "a");
+        let namespaces = ["mq".to_owned(), "shop".to_owned()];
+        let candidate = Candidate::new(client, "ns", "l", "a").watching(&namespaces);
         let serve = async {
             let asked = server.answer(200, lease("")).await;
             assert_eq!(
@@ -285,6 +331,8 @@ mod tests {
             assert_eq!(asked.body["metadata"]["resourceVersion"], "7");
             assert_eq!(asked.body["spec"]["holderIdentity"], "a");
             assert_eq!(asked.body["spec"]["leaseTransitions"], 3);
+            let annotations = &asked.body["metadata"]["annotations"];
+            assert_eq!(annotations[ANNOTATION_NAMESPACES], "mq,shop");
         };
         let (led, ()) = tokio::join!(candidate.lead(), serve);
         led.unwrap();
@@ -323,6 +371,29 @@ mod tests {
         };
         let both = async { tokio::join!(candidate.lead(), serve) };
         timeout(VALID, both).await.unwrap().0.unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_standby_calls_the_leader_late_only_while_it_misses_renewals() {
+        let (client, mut server) = pair();
+        let candidate = Candidate::new(client, "ns", "l", "a");
+        let mut leader = candidate.leader();
+        let serve = async {
+            let mut late = Vec::new();
+            // The version at each read, a second apart.
+            for (read, version) in [1, 1, 2, 2, 2, 3, 3, 3, 3, 3, 4].into_iter().enumerate() {
+                let mut held = lease("b");
+                held["metadata"]["resourceVersion"] = json!(version.to_string());
+                server.answer(200, held).await;
+                leader.changed().await.unwrap();
+                late.extend((*leader.borrow() == Leader::Late).then_some(read));
+            }
+            late
+        };
+        tokio::select! {
+            led = candidate.lead() => panic!("it leads: {led:?}"),
+            late = serve => assert_eq!(late, [8, 9]),
+        }
     }
 
     #[tokio::test]

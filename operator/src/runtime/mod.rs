@@ -21,4 +21,5 @@ pub(crate) mod scope;
 pub(crate) mod store;
 pub(crate) mod time_limit;
 mod turns;
+mod watch;
 mod watch_waits;

@@ -5,11 +5,11 @@
 
 use super::scope::{Guarded, Sender};
 use super::store::Store;
-use super::watch_waits::WatchWaits;
-use futures::{StreamExt as _, TryStreamExt as _};
+use super::watch::{events, touched};
+use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::{Node, NodeSpec, NodeStatus, Pod};
+use kube::runtime::WatchStreamExt as _;
 use kube::runtime::reflector::ObjectRef;
-use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Api, Client, ResourceExt as _};
 use rmq_operator_api::RocketMQCluster;
 use rmq_operator_api::keys::LABEL_CLUSTER;
@@ -26,35 +26,26 @@ const LEAVING: [&str; 3] = [
     "karpenter.sh/disruption",
 ];
 
-/// Watches nodes; one that closes or is lost triggers a reconcile of every cluster with a pod on it.
+/// Watches nodes; one that closes, is lost or returns triggers a reconcile of every cluster with a pod on it.
 pub(crate) fn watch(
     client: Client,
     pods: Store<Pod>,
     queue: Sender<RocketMQCluster>,
     tasks: &mut JoinSet<()>,
 ) -> Store<Node> {
-    let (store, apply) = Store::watched(|_| None);
-    let stream = watcher(Api::<Node>::all(client), watcher::Config::default())
-        .backoff(WatchWaits::new("nodes"))
+    let (store, mut apply) = Store::watched(|_| None);
+    let stream = events(Api::<Node>::all(client), None)
         .modify(strip)
-        .inspect_ok(apply)
-        .touched_objects();
+        .map(move |seen| touched(seen, &mut apply));
     tasks.spawn(async move {
         let mut stream = std::pin::pin!(stream);
-        while let Some(seen) = stream.next().await {
-            let node = match seen {
-                Ok(node) => node,
-                Err(error) => {
-                    tracing::warn!(%error, "the node watch failed; restarting it");
-                    continue;
-                }
-            };
-            if !is_closed(&node) && lost_since(&node).is_none() {
-                continue;
-            }
-            for cluster in clusters_on(&node.name_any(), &pods) {
-                if queue.send(cluster).await.is_err() {
-                    return;
+        while let Some(mut nodes) = stream.next().await {
+            nodes.retain(|node| is_closed(node) || lost_since(node).is_some());
+            nodes.dedup_by_key(|node| node.name_any());
+            for node in nodes {
+                for cluster in clusters_on(&node.name_any(), &pods) {
+                    // A standby has no loop that reads the queue.
+                    let _ = queue.send(cluster).await;
                 }
             }
         }

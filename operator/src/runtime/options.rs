@@ -27,6 +27,12 @@ pub struct OperatorOptions {
 }
 
 impl OperatorOptions {
+    /// The Lease as `NAMESPACE/NAME`.
+    pub(crate) fn lease_path(&self) -> Option<String> {
+        let name = self.lease.as_ref()?;
+        Some(format!("{}/{name}", self.site.operator_namespace))
+    }
+
     /// Whether objects in `origin` are applied to clusters in `home`.
     pub(crate) fn serves(&self, home: &str, origin: &str) -> bool {
         let has = |all: &[String], name: &str| all.iter().any(|it| it == name);

@@ -1,8 +1,7 @@
 //! One namespace, or all of them: what is watched there and kept in memory.
 //!
 //! **Invariant:** every object that the operator makes is known here before anything is decided, so
-//! that deciding asks the API server nothing. Watches that break (dropped, 410, 429, 500) begin
-//! again by themselves with growing waits. An object that does not parse is kept as such and stops
+//! that deciding asks the API server nothing. An object that does not parse is kept as such and stops
 //! nobody.
 
 use super::metrics::Metrics;
@@ -10,10 +9,11 @@ use super::monitors::{self, Monitors, Optional};
 use super::nodes;
 use super::queue::queue;
 use super::store::{ClusterOf, Store, by_label, by_spec};
-use super::watch_waits::WatchWaits;
+use super::watch;
 use crate::build::Kind;
 use crate::build::labels::{MANAGED_SELECTOR, POD_SELECTOR};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream::BoxStream};
+use itertools::Itertools as _;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use k8s_openapi::api::core::v1::{
@@ -159,10 +159,9 @@ impl Watches<'_> {
     /// One watch serves all teams, however many there are.
     fn events<K: Watched>(&self) -> BoxStream<'static, watcher::Result<watcher::Event<K>>> {
         use watcher::Event::{Apply, Delete, InitApply};
-        let (config, waits) = (watcher::Config::default(), WatchWaits::new(&K::plural(&())));
         let of_teams = ["Topic", "ConsumerGroup", "User", "AclPolicy"].contains(&&*K::kind(&()));
         if !of_teams || self.teams.is_empty() || self.namespace.is_none() {
-            return watcher(self.api::<K>(), config).backoff(waits).boxed();
+            return watch::events(self.api::<K>(), None).boxed();
         }
         let ours: BTreeSet<_> = self.teams.iter().chain(&self.namespace).cloned().collect();
         let is_ours = move |event: &watcher::Event<K>| {
@@ -173,8 +172,8 @@ impl Watches<'_> {
                 _ => true,
             })
         };
-        let all = watcher(Api::<K>::all(self.client.clone()), config);
-        all.backoff(waits).try_filter(is_ours).boxed()
+        let all = watch::events(Api::<K>::all(self.client.clone()), None);
+        all.try_filter(is_ours).boxed()
     }
 
     /// A kind of our own group; a change of an object brings a look at itself.
@@ -195,34 +194,27 @@ impl Watches<'_> {
         cluster_of: ClusterOf<Guarded<K>>,
     ) -> Store<Guarded<K>> {
         let (store, mut apply) = Store::watched(cluster_of);
-        let (state, mut was_listed) = (store.clone(), false);
-        let is_passed_on = move |seen: &Result<watcher::Event<Guarded<K>>, watcher::Error>| {
-            match seen {
-                Ok(event) => {
-                    apply(event);
-                    if matches!(event, watcher::Event::InitDone) {
-                        was_listed = true;
-                        state.set_missing(false);
-                    }
+        let state = store.clone();
+        let mut was_listed = false;
+        let stream = self.events::<Guarded<K>>().map(move |seen| match seen {
+            Err(watcher::Error::InitialListFailed(kube::Error::Api(status)))
+                if !was_listed && matches!(status.code, 403 | 404) =>
+            {
+                if !state.is_missing() {
+                    tracing::warn!(kind = %K::kind(&()), code = status.code, "{SECURITY_NOT_INSTALLED}");
+                    state.set_missing(true);
+                    apply(&watcher::Event::InitDone);
                 }
-                Err(watcher::Error::InitialListFailed(kube::Error::Api(status)))
-                    if !was_listed && matches!(status.code, 403 | 404) =>
-                {
-                    if !state.is_missing() {
-                        tracing::warn!(kind = %K::kind(&()), code = status.code, "{SECURITY_NOT_INSTALLED}");
-                        state.set_missing(true);
-                        apply(&watcher::Event::InitDone);
-                    }
-                    return std::future::ready(false);
-                }
-                Err(_) => {}
+                Vec::new()
             }
-            std::future::ready(true)
-        };
-        let stream = self
-            .events::<Guarded<K>>()
-            .filter(is_passed_on)
-            .touched_objects();
+            Ok(done @ watcher::Event::InitDone) => {
+                let touched = apply(&done);
+                was_listed = true;
+                state.set_missing(false);
+                touched
+            }
+            other => watch::touched(other, &mut apply),
+        });
         let itself = |object: &Guarded<K>| Some(ObjectRef::from_obj(object));
         self.follow(stream, itself, queue.clone());
         store
@@ -242,11 +234,9 @@ impl Watches<'_> {
         cluster_of: ClusterOf<Guarded<K>>,
         concerns: impl Fn(&Guarded<K>) -> Option<ObjectRef<Guarded<T>>> + Send + 'static,
     ) -> Store<Guarded<K>> {
-        let (store, apply) = Store::watched(cluster_of);
-        let stream = self
-            .events::<Guarded<K>>()
-            .inspect_ok(apply)
-            .touched_objects();
+        let (store, mut apply) = Store::watched(cluster_of);
+        let events = self.events::<Guarded<K>>();
+        let stream = events.map(move |seen| watch::touched(seen, &mut apply));
         self.follow(stream, concerns, queue.clone());
         store
     }
@@ -277,26 +267,20 @@ impl Watches<'_> {
         Optional { store, served }
     }
 
-    fn follow<K: Send + 'static, T: Watched>(
+    fn follow<K: Send + Sync + 'static, T: Watched>(
         &mut self,
-        stream: impl Stream<Item = Result<K, watcher::Error>> + Send + 'static,
+        stream: impl Stream<Item = Vec<Arc<K>>> + Send + 'static,
         concerns: impl Fn(&K) -> Option<ObjectRef<Guarded<T>>> + Send + 'static,
         queue: Sender<T>,
     ) {
         self.tasks.spawn(async move {
             let mut stream = std::pin::pin!(stream);
-            while let Some(seen) = stream.next().await {
-                let concerned = match &seen {
-                    Ok(object) => concerns(object),
-                    Err(error) => {
-                        tracing::warn!(%error, "a watch failed; restarting it");
-                        continue;
-                    }
-                };
-                if let Some(concerned) = concerned
-                    && queue.send(concerned).await.is_err()
-                {
-                    return;
+            while let Some(touched) = stream.next().await {
+                let names = touched.into_iter().filter_map(|object| concerns(&object));
+                let names: Vec<_> = names.unique().collect();
+                for name in names {
+                    // A standby keeps its stores, and has no loop that reads the queue.
+                    let _ = queue.send(name).await;
                 }
             }
         });
@@ -362,17 +346,14 @@ impl<K> Watched for K where
 fn looked<K: Watched>(
     api: Api<K>,
     selector: &str,
-) -> (
-    Store<K>,
-    impl Stream<Item = Result<K, watcher::Error>> + Send + 'static,
-) {
-    let (store, apply) = Store::watched(by_label);
-    let stream = watcher(api, watcher::Config::default().labels(selector))
-        .backoff(WatchWaits::new(&K::plural(&())))
-        .modify(|object| object.managed_fields_mut().clear())
-        .inspect_ok(apply)
-        .touched_objects();
-    (store, stream)
+) -> (Store<K>, impl Stream<Item = Vec<Arc<K>>> + Send + 'static) {
+    let (store, mut apply) = Store::watched(by_label);
+    let events = watch::events(api, Some(selector));
+    let events = events.modify(|object| object.managed_fields_mut().clear());
+    (
+        store,
+        events.map(move |seen| watch::touched(seen, &mut apply)),
+    )
 }
 
 fn of_label<K: Resource>(object: &K) -> Option<ObjectRef<Guarded<RocketMQCluster>>> {

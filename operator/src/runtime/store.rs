@@ -5,6 +5,7 @@
 
 use super::guarded::Guarded;
 use crate::teams::Declared;
+use itertools::Itertools as _;
 use kube::runtime::reflector::{self, ObjectRef};
 use kube::runtime::watcher::Event;
 use kube::{Resource, ResourceExt as _};
@@ -42,8 +43,11 @@ pub(crate) struct Store<K: Cached> {
 }
 
 impl<K: Cached> Store<K> {
-    /// An empty store, and the function that applies a watch's events to it.
-    pub(crate) fn watched(cluster_of: ClusterOf<K>) -> (Self, impl FnMut(&Event<K>)) {
+    /// An empty store, and the function that applies a watch's events to it. That returns the objects which an event
+    /// may have changed, as they were and as they are: an edit can move an object from one cluster to another.
+    pub(crate) fn watched(
+        cluster_of: ClusterOf<K>,
+    ) -> (Self, impl FnMut(&Event<K>) -> Vec<Arc<K>>) {
         let (objects, mut writer) = reflector::store();
         let store = Self {
             objects,
@@ -52,7 +56,9 @@ impl<K: Cached> Store<K> {
             is_missing: Arc::default(),
         };
         (store.clone(), move |event: &Event<K>| {
+            let before = store.concerned_by(event);
             store.apply(&mut writer, event);
+            changed_first(before, store.concerned_by(event))
         })
     }
 
@@ -97,6 +103,17 @@ impl<K: Cached> Store<K> {
             .collect()
     }
 
+    /// The objects of a list reach the store together at its end, where those that it lacks vanish.
+    fn concerned_by(&self, event: &Event<K>) -> Vec<Arc<K>> {
+        match event {
+            Event::Apply(object) | Event::Delete(object) => {
+                Vec::from_iter(self.get(&ObjectRef::from_obj(object)))
+            }
+            Event::InitDone => self.state(),
+            Event::Init | Event::InitApply(_) => Vec::new(),
+        }
+    }
+
     fn apply(&self, writer: &mut reflector::store::Writer<K>, event: &Event<K>) {
         let mut index = self.index.lock();
         if let Event::Apply(object) | Event::Delete(object) = event
@@ -126,6 +143,25 @@ impl<K: Cached> Store<K> {
     }
 }
 
+/// After a list, the few objects that have changed must not wait behind thousands that have not.
+fn changed_first<K: Cached>(before: Vec<Arc<K>>, after: Vec<Arc<K>>) -> Vec<Arc<K>> {
+    let version = |object: &Arc<K>| {
+        (
+            object.namespace(),
+            object.name_any(),
+            object.resource_version(),
+        )
+    };
+    let counts = before.iter().chain(&after).map(version).counts();
+    let mut all = before;
+    all.extend(after);
+    all.sort_by_cached_key(|object| {
+        let version = version(object);
+        (counts.get(&version).copied(), version)
+    });
+    all
+}
+
 impl<K: Cached> Store<Guarded<K>> {
     /// An object of one of our own kinds, if it parses.
     pub(crate) fn parsed(&self, namespace: &str, name: &str) -> Option<K> {
@@ -152,6 +188,28 @@ mod tests {
     use super::*;
     use k8s_openapi::api::core::v1::ConfigMap;
     use proptest::prelude::*;
+
+    fn map(name: &str, version: &str) -> ConfigMap {
+        let mut object = ConfigMap::default();
+        object.metadata.name = Some(name.to_owned());
+        object.metadata.resource_version = Some(version.to_owned());
+        object
+    }
+
+    #[test]
+    fn a_list_touches_every_object_at_its_end_and_first_those_that_came_changed_or_vanished() {
+        let (_store, mut apply) = Store::watched(by_label);
+        for name in ["calm", "edited", "gone"] {
+            apply(&Event::Apply(map(name, "1")));
+        }
+        assert!(apply(&Event::Init).is_empty());
+        for object in [map("calm", "1"), map("edited", "2"), map("new", "3")] {
+            assert!(apply(&Event::InitApply(object)).is_empty());
+        }
+        let touched = apply(&Event::InitDone);
+        let names: Vec<_> = touched.iter().map(|it| it.name_any()).dedup().collect();
+        assert_eq!(names, ["edited", "gone", "new", "calm"]);
+    }
 
     proptest! {
         #[test]

@@ -4,7 +4,6 @@
 //! a failure makes the next wait short again.
 
 use super::backoff::spread;
-use kube::runtime::utils::Backoff;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -48,20 +47,15 @@ impl Iterator for WatchWaits {
     }
 }
 
-impl Backoff for WatchWaits {
-    fn reset(&mut self) {}
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn waits_grow_whatever_begins_in_between_and_are_short_again_after_a_calm_time() {
+    async fn waits_grow_and_are_short_again_after_a_calm_time() {
         let mut waits = WatchWaits::new("pods");
         let first = waits.next().unwrap();
         for _ in 0..8 {
-            waits.reset();
             tokio::time::advance(waits.next().unwrap()).await;
         }
         assert!(waits.next().unwrap() >= LAST.mul_f64(0.8));

@@ -51,6 +51,7 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
     RocketMQClusterStatus {
         observed_generation: Some(facts.desired.generation),
         operator_version: Some(facts.operator_version.to_owned()),
+        operator_lease: previous.operator_lease.clone(),
         version: Some(version),
         phase: Some(phase(&conditions)),
         endpoints: Some(endpoints(facts)),
@@ -349,7 +350,11 @@ fn groups(facts: &Facts<'_>) -> GroupCounts {
     let served = health::wanted(facts).map(|(_, seen)| seen.is_some_and(GroupSeen::has_served));
     let groups = view.groups.iter().zip(served);
     let degraded = groups.filter(|(group, served)| *served && !group.is_ready());
-    group_counts(&view, degraded.map(|(group, _)| group))
+    let existing = facts.observed.groups.values().filter(|it| it.set.is_some());
+    GroupCounts {
+        existing: count(existing.count()),
+        ..group_counts(&view, degraded.map(|(group, _)| group))
+    }
 }
 
 /// No condition reports these: nobody can tell whether they were given up on purpose.
@@ -371,6 +376,7 @@ pub fn group_counts<'a>(
     let degraded = degraded.take(NAMED_MAX);
     GroupCounts {
         desired: count(desired),
+        existing: count(desired),
         ready: count(ready),
         summary: format!("{ready}/{desired}"),
         readable: count(view.count(GroupView::is_readable)),

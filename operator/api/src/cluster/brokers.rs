@@ -399,6 +399,21 @@ impl BrokersSpec {
             .or(self.resources.as_ref())
     }
 
+    /// A warning if some group's brokers can use more memory than they request.
+    #[must_use]
+    pub fn memory_warning(&self) -> Option<String> {
+        let is_bounded = |index| {
+            self.resources_of(index)
+                .is_some_and(ResourcesSpec::reserves_its_memory)
+        };
+        let index = (0..self.groups).find(|index| !is_bounded(*index))?;
+        Some(format!(
+            "the page cache of {} can grow beyond its memory request, so a node that is short of memory evicts its \
+             pods first; set limits.memory and an equal request in brokers.resources, or in the group's override",
+            self.broker_name(index)
+        ))
+    }
+
     /// The keys of `broker.conf` that group `index` is given by the user.
     #[must_use]
     pub fn config_of(&self, index: i32) -> BTreeMap<String, String> {

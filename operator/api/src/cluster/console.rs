@@ -47,7 +47,8 @@ pub struct ConsoleSpec {
     /// Resource requests and limits of the console.
     pub resources: Option<ResourcesSpec>,
 
-    /// Customization of the console pod.
+    /// Customization of the console pod, with the fields of `brokers.podTemplate`.
+    #[schemars(transform = super::pod::without_descriptions)]
     pub pod_template: Option<Box<PodTemplate>>,
 }
 

@@ -26,6 +26,7 @@ pub struct DashboardSpec {
     /// Resource requests and limits of the dashboard.
     pub resources: Option<ResourcesSpec>,
 
-    /// Customization of the dashboard pod.
+    /// Customization of the dashboard pod, with the fields of `brokers.podTemplate`.
+    #[schemars(transform = super::pod::without_descriptions)]
     pub pod_template: Option<Box<PodTemplate>>,
 }

@@ -104,6 +104,13 @@ pub struct ResourceAmounts {
 }
 
 impl ResourcesSpec {
+    /// Whether memory has a limit, all of which is requested. A limit without a request is its own request.
+    #[must_use]
+    pub fn reserves_its_memory(&self) -> bool {
+        let limit = self.limits.as_ref().and_then(|it| it.memory.as_ref());
+        limit.is_some_and(|limit| self.least_memory() == Some(limit.bytes()))
+    }
+
     /// The smallest memory named, limit or request.
     #[must_use]
     pub fn least_memory(&self) -> Option<u64> {
@@ -388,9 +395,9 @@ fn yes() -> bool {
     true
 }
 
-/// Kubernetes' own types bring their whole documentation; `kubectl explain pod` has it already, and
-/// a definition above 256 KiB cannot be applied from a client.
-fn without_descriptions(schema: &mut Schema) {
+/// For types that `kubectl explain` describes elsewhere: those of a Pod, and all pod templates but the brokers'.
+/// A definition above 256 KiB cannot be applied from a client.
+pub(super) fn without_descriptions(schema: &mut Schema) {
     let own = schema.get("description").cloned();
     RecursiveTransform(|schema: &mut Schema| {
         schema.remove("description");

@@ -46,7 +46,8 @@ pub struct ProxySpec {
     /// Resource requests and limits of each proxy.
     pub resources: Option<ResourcesSpec>,
 
-    /// Customization of the proxy pods.
+    /// Customization of the proxy pods, with the fields of `brokers.podTemplate`.
+    #[schemars(transform = super::pod::without_descriptions)]
     pub pod_template: Option<Box<PodTemplate>>,
 }
 

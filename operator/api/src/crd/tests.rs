@@ -85,6 +85,59 @@ fn no_definition_is_too_large_to_be_applied_from_a_client() {
 }
 
 #[test]
+fn the_pod_template_is_described_once() {
+    let text = schema().to_string();
+    assert_eq!(text.matches("Name of a RuntimeClass.").count(), 1);
+    let brokers = &schema()["properties"]["spec"]["properties"]["brokers"];
+    assert!(brokers.to_string().contains("Name of a RuntimeClass."));
+}
+
+#[test]
+fn an_autoscaler_counts_the_groups_that_exist() {
+    let version = rocketmq_cluster().spec.versions.remove(0);
+    let scale = version.subresources.unwrap().scale.unwrap();
+    assert_eq!(scale.status_replicas_path, ".status.groups.existing");
+}
+
+#[test]
+fn the_production_example_bounds_its_brokers_memory_and_other_manifests_are_warned() {
+    let example = include_str!("../../../../examples/production.yaml");
+    let example = parse_manifest(example.split("\n---").next().unwrap()).unwrap();
+    assert_eq!(example.spec.brokers.memory_warning(), None);
+    let limit = "resources: {limits: {memory: 1Gi}}";
+    for (brokers, warned) in [
+        (String::new(), Some("broker-0")),
+        (
+            "resources: {requests: {memory: 1Gi}}".to_owned(),
+            Some("broker-0"),
+        ),
+        (
+            "resources: {requests: {memory: 256Mi}, limits: {memory: 1Gi}}".to_owned(),
+            Some("broker-0"),
+        ),
+        (
+            "resources: {requests: {memory: 1024Mi}, limits: {memory: 1Gi}}".to_owned(),
+            None,
+        ),
+        (limit.to_owned(), None),
+        (
+            format!("groups: 2, {limit}, groupOverrides: [{{groups: [1], resources: {{}}}}]"),
+            Some("broker-1"),
+        ),
+    ] {
+        let typed: RocketMQCluster =
+            serde_json::from_value(cluster("a", &format!("brokers: {{{brokers}}}"))).unwrap();
+        let warning = typed.spec.brokers.memory_warning();
+        assert_eq!(warning.is_some(), warned.is_some(), "{brokers}");
+        assert!(
+            warning
+                .unwrap_or_default()
+                .contains(warned.unwrap_or_default())
+        );
+    }
+}
+
+#[test]
 fn every_kind_has_short_name_category_status_and_columns() {
     for definition in all() {
         let names = &definition.spec.names;

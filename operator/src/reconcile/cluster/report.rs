@@ -9,9 +9,9 @@ use crate::execute::events::publish;
 use crate::live::objects::ClusterHandle;
 use crate::model::Step;
 use crate::runtime::context::ReconcileError;
-use crate::status::{self, Facts};
+use crate::status::{self, About, Facts, Note};
 use rmq_operator_api::keys::LABEL_ROLE;
-use rmq_operator_api::{BrokerGroup, BrokerGroupStatus};
+use rmq_operator_api::{BrokerGroup, BrokerGroupStatus, EventReason};
 
 /// Writes what a pass has seen.
 pub(crate) async fn write(
@@ -54,6 +54,7 @@ pub(crate) async fn write(
         members.push(after);
     }
     let mut after = status::cluster(&facts, &members);
+    after.operator_lease = context.options.lease_path();
     let why_undone = |upkeep| pass.execution.why_undone(upkeep);
     after.default_user_quota = status::upkeep::default_user_quota(&facts, why_undone);
     after.teams = status::upkeep::teams(pass.observed, pass.desired, pass.teams, why_undone);
@@ -64,8 +65,29 @@ pub(crate) async fn write(
         for note in status::of_change(cluster.status.as_ref(), &after) {
             publish(handle, &note).await;
         }
+        warn_of_memory(handle, pass).await;
     }
     failure.map_or(Ok(()), Err)
+}
+
+/// Once for each edit of the manifest. It is no condition, because a trial works well without a limit.
+async fn warn_of_memory(handle: ClusterHandle<'_>, pass: &Pass<'_>) {
+    let cluster = handle.cluster;
+    let reported = cluster
+        .status
+        .as_ref()
+        .and_then(|it| it.observed_generation);
+    if reported != Some(pass.desired.generation)
+        && pass.problems.is_empty()
+        && let Some(text) = cluster.spec.brokers.memory_warning()
+    {
+        let note = Note {
+            about: About::Cluster,
+            reason: EventReason::MemoryUnbounded,
+            text,
+        };
+        publish(handle, &note).await;
+    }
 }
 
 async fn one_group(

@@ -10,12 +10,17 @@
 use crate::apply::ApplyError;
 use crate::build::Kind;
 use crate::build::service::POD_NAME_LABEL;
+use crate::live::addresses::named;
 use crate::live::objects::ClusterHandle;
 use crate::live::stand_in::{current, has_stand_ins};
 use crate::live::workloads::socket_text;
 use crate::plan::stand_in::{Loss, Member};
 use crate::runtime::context::{Context, key};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
+use rmq_admin::Controllers;
 use rmq_operator_api::ListenerType;
 use rmq_operator_api::keys::{ANNOTATION_STAND_IN, LABEL_ROLE};
 use rmq_protocol::body::ReplicasInfo;
@@ -25,7 +30,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
@@ -111,8 +116,8 @@ pub(crate) async fn check(handle: ClusterHandle<'_>, losses: &mut Losses) {
     let groups: Vec<BrokerName> = (indexes.clone())
         .filter_map(|index| BrokerName::parse(&names.broker_name(index)).ok())
         .collect();
-    let admin = handle.identified_admin().await;
-    let Ok(groups) = admin.controllers_at(&controllers).groups(&groups).await else {
+    let controllers = handle.identified_admin().await.controllers_at(&controllers);
+    let Some(groups) = verdict(&controllers, &groups).await else {
         return;
     };
     for index in indexes {
@@ -120,6 +125,21 @@ pub(crate) async fn check(handle: ClusterHandle<'_>, losses: &mut Losses) {
             && let Err(error) = check_group(handle, index, info, losses).await
         {
             tracing::warn!(cluster = key(cluster), %error, "cannot change the pod that a broker's Service selects");
+        }
+    }
+}
+
+/// The lost node may have had the controllers' leader, and a request to that one waits for its whole deadline. So
+/// the question is repeated meanwhile, and the first outcome counts.
+async fn verdict(
+    controllers: &Controllers,
+    groups: &[BrokerName],
+) -> Option<BTreeMap<String, ReplicasInfo>> {
+    let mut open = FuturesUnordered::new();
+    loop {
+        open.push(controllers.groups(groups));
+        if let Ok(outcome) = timeout(CHECK_EVERY, open.next()).await {
+            return outcome?.ok();
         }
     }
 }
@@ -170,12 +190,33 @@ async fn check_group(
                 .as_deref()
                 .filter(|_| !registers_pod(handle, &service, &pod(ordinal)));
             if stand_in != current(handle, &service).as_deref() {
+                if stand_in.is_some() {
+                    expect_silence(handle, &pod(ordinal));
+                }
                 let selected = select(handle, &service, &pod(ordinal), stand_in).await;
                 outcome = outcome.and(selected);
             }
         }
     }
     outcome
+}
+
+/// The change of a Service causes a reconcile. That would wait two deadlines for the servers on the lost member's node,
+/// before it reports the new master. Those that respond are cleared by their response.
+fn expect_silence(handle: ClusterHandle<'_>, lost: &str) {
+    let node_of = |pod: &Pod| pod.spec.as_ref()?.node_name.clone();
+    let Some(node) = handle.pod(lost).ok().and_then(|pod| node_of(&pod)) else {
+        return;
+    };
+    let admin = handle.admin();
+    let pods = &handle.context.stores.pods;
+    for pod in pods.of_cluster(handle.namespace(), &handle.cluster.name_any()) {
+        if node_of(&pod).as_ref() == Some(&node)
+            && let Ok(address) = named(&pod, "remoting")
+        {
+            admin.asker().note_silence(&address);
+        }
+    }
 }
 
 async fn select(

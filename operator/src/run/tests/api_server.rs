@@ -72,6 +72,8 @@ struct State {
     writes: Vec<String>,
     requests: usize,
     faults: Option<Faults>,
+    /// How often the open watches were silenced.
+    silences: u64,
 }
 
 /// An answer: a code with a body, or every change from a version on.
@@ -105,6 +107,11 @@ impl ApiServer {
         let version = state.version;
         drop(state);
         self.newest.send_replace(version);
+    }
+
+    /// The watches that are open now stay open, and report nothing more.
+    pub(crate) fn silence_watches(&self) {
+        self.state().silences += 1;
     }
 
     /// Makes or changes an object, as a user does.
@@ -177,9 +184,14 @@ impl ApiServer {
     fn watch(&self, request: &Request, from: u64) -> Body {
         let scope = Scope::of(request);
         let begun = (self.clone(), self.newest.subscribe(), from, scope);
-        let lines =
-            futures::stream::unfold(begun, |(server, mut newest, mut from, scope)| async move {
+        let silences = self.state().silences;
+        let lines = futures::stream::unfold(
+            begun,
+            move |(server, mut newest, mut from, scope)| async move {
                 loop {
+                    if server.state().silences != silences {
+                        std::future::pending::<()>().await;
+                    }
                     let (lines, next) = server.state().since(&scope, from)?;
                     from = next;
                     if !lines.is_empty() {
@@ -187,7 +199,8 @@ impl ApiServer {
                     }
                     newest.changed().await.ok()?;
                 }
-            });
+            },
+        );
         Body::from_stream(lines.map(|lines| Ok::<_, Infallible>(Bytes::from(lines))))
     }
 }

@@ -3,6 +3,7 @@
 
 use super::*;
 use api_server::{ApiServer, Request};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -34,7 +35,7 @@ pub(super) fn client(server: &ApiServer) -> Client {
     Client::new(service, "mq")
 }
 
-fn with_cluster() -> ApiServer {
+pub(super) fn with_cluster() -> ApiServer {
     let server = ApiServer::new();
     let cluster = parse_manifest(MANIFEST).unwrap();
     let mut value = serde_json::to_value(cluster).unwrap();
@@ -70,7 +71,7 @@ fn shape(server: &ApiServer) -> BTreeMap<String, Value> {
 }
 
 /// Runs `count` operators over `server` while `during` happens.
-async fn operators(server: &ApiServer, count: usize, during: impl Future<Output = ()>) {
+pub(super) async fn operators(server: &ApiServer, count: usize, during: impl Future<Output = ()>) {
     let (stop, stopped) = watch::channel(false);
     let all = (0..count).map(|number| {
         let options = OperatorOptions {
@@ -442,4 +443,27 @@ async fn a_leader_that_cannot_renew_in_time_stands_by_and_leads_again_without_a_
         ended = Box::pin(operator.run(stopped)) => panic!("the operator ended: {ended:?}"),
         () = steps => {}
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn brokers_without_a_memory_limit_get_one_warning() {
+    let server = with_cluster();
+    let warnings = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&warnings);
+    server.refuse(Some(Box::new(move |request| {
+        let is_warning = request.body["reason"] == "MemoryUnbounded";
+        counted.fetch_add(usize::from(is_warning), Ordering::SeqCst);
+        None
+    })));
+    operators(&server, 1, async {
+        sleep(Duration::from_mins(5)).await;
+        let limited = json!({"brokers": {"resources": {"limits": {"memory": "1Gi"}}}});
+        server.put(
+            &path(Kind::RocketMQCluster, "shop"),
+            json!({"spec": limited}),
+        );
+        sleep(Duration::from_mins(1)).await;
+    })
+    .await;
+    assert_eq!(warnings.load(Ordering::SeqCst), 1);
 }

@@ -14,6 +14,7 @@ mod console;
 mod controller;
 mod crd;
 mod health;
+mod kubeconfig;
 mod kubectl;
 mod migrate;
 mod namesrv;

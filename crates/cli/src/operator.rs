@@ -12,7 +12,7 @@ use rmq_broker::config::{Change, Settings};
 use rmq_namesrv::config::{NamesrvOptions, UpdateError};
 use rmq_net::tls::{Tls, TlsSettings};
 use rmq_operator::build::{KeyClass, KeyTable, Site};
-use rmq_operator::run::{Operator, OperatorOptions, OperatorProbe};
+use rmq_operator::run::{Operator, OperatorOptions, OperatorProbe, close_silent_connections};
 use rmq_protocol::java_properties;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -103,10 +103,17 @@ async fn serve(args: OperatorArgs) -> anyhow::Result<()> {
         .map(metrics_tls)
         .transpose()?;
     let observer = Observer::bind(args.http, "operator", starting, tls.unwrap_or_default())?;
-    let config = Config::infer().await.context(
-        "cannot find a Kubernetes cluster: there is no in-cluster service account and no \
-             usable kubeconfig",
-    )?;
+    let mut config = match crate::kubeconfig::read(None).await {
+        Ok(config) => config,
+        Err(error) => Config::incluster().with_context(|| {
+            format!(
+                "cannot find a Kubernetes cluster: there is no in-cluster service account and no \
+                 usable kubeconfig ({error:#})"
+            )
+        })?,
+    };
+    config.apply_debug_overrides();
+    close_silent_connections(&mut config);
     let server = config.cluster_url.to_string();
     let client =
         Client::try_from(config).context("cannot create a client for the Kubernetes API server")?;

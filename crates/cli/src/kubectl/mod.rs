@@ -9,6 +9,7 @@ mod admin;
 mod archive;
 mod confirm;
 mod console;
+mod freshness;
 mod group;
 mod logs;
 pub(crate) mod members;
@@ -23,9 +24,8 @@ mod teams;
 use crate::say::{self, say};
 use anyhow::Context as _;
 use clap::{Args, Parser, Subcommand};
-use kube::config::KubeConfigOptions;
 use kube::core::NamespaceResourceScope;
-use kube::{Api, Client, Config, Resource};
+use kube::{Api, Client, Resource};
 use rmq_operator::run::{Guarded, time_limited};
 use rmq_operator_api::{OperationType, RocketMQCluster};
 use std::path::Path;
@@ -199,11 +199,7 @@ struct Server {
 
 impl Server {
     async fn find(place: Place) -> anyhow::Result<Self> {
-        let options = KubeConfigOptions {
-            context: place.context,
-            ..KubeConfigOptions::default()
-        };
-        let config = Config::from_kubeconfig(&options)
+        let config = crate::kubeconfig::read(place.context)
             .await
             .context("cannot find a Kubernetes cluster in the kubeconfig")?;
         let is_named = place.namespace.is_some();

@@ -40,6 +40,9 @@ pub(super) async fn show(
                      queues of topics with keepOrder, and confirmations"
                 );
             }
+            if let Some(warning) = manifest.cluster.spec.brokers.memory_warning() {
+                say!("warning: {warning}");
+            }
             for topic in &manifest.topics {
                 topics.extend(dry_run(topic, &manifest.cluster));
             }

@@ -1,9 +1,9 @@
 //! `kubectl rmq status`: a cluster on one screen.
 //!
-//! **Invariant:** says what stands in the status that the operator wrote, and nothing that it does not;
+//! **Invariant:** says what stands in the status that the operator wrote, and whether an operator still runs;
 //! what is as it should be takes one line, what is not takes one each.
 
-use super::{Server, archive, members};
+use super::{Server, archive, freshness, members};
 use crate::text_table;
 use kube::api::ListParams;
 use rmq_operator::run::Guarded;
@@ -38,15 +38,13 @@ pub(super) async fn show(server: &Server, cluster: Option<&str>) -> anyhow::Resu
         .into_iter()
         .filter_map(|group| group.0.ok())
         .collect();
-    let screens: Vec<String> = clusters
-        .iter()
-        .map(|cluster| {
-            let name = cluster.metadata.name.as_deref().unwrap_or_default();
-            let own = groups.iter().filter(|group| group.spec.cluster == name);
-            screen(cluster, &own.collect::<Vec<_>>())
-        })
-        .collect();
-    Ok(screens.join("\n\n"))
+    let screens = clusters.iter().map(|cluster| {
+        let name = cluster.metadata.name.as_deref().unwrap_or_default();
+        let own = groups.iter().filter(|group| group.spec.cluster == name);
+        let screen = screen(cluster, &own.collect::<Vec<_>>());
+        freshness::marked(&server.client, cluster, screen)
+    });
+    Ok(futures::future::join_all(screens).await.join("\n\n"))
 }
 
 /// The screen of one cluster.

@@ -12,6 +12,7 @@ mod config_files;
 mod console_actions;
 mod gateway;
 mod integrity;
+mod kubectl;
 mod memory;
 mod metrics_reference;
 mod migrate;

@@ -29,7 +29,7 @@ pub(crate) fn run(args: &[&str]) -> Output {
     outcome(&mut rocketmq(args))
 }
 
-fn outcome(command: &mut Command) -> Output {
+pub(crate) fn outcome(command: &mut Command) -> Output {
     let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let child = command.spawn().unwrap();
     let _guard = guard(child.id());

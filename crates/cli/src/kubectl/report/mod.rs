@@ -139,7 +139,7 @@ async fn scrape(server: &Server, path: String) -> Result<String> {
 }
 
 async fn get(server: &Server, path: String) -> Result<String> {
-    let request = axum::http::Request::get(path).body(Vec::new())?;
+    let request = http::Request::get(path).body(Vec::new())?;
     Ok(server.client.request_text(request).await?)
 }
 

@@ -6,6 +6,9 @@ on:
   workflow_dispatch:
 permissions:
   contents: read
+env:
+  # kind's node image, which the tests prefer, lacks the provisioner of the tests of volumes.
+  E2E_KUBERNETES: packages
 jobs:
   advisories:
     runs-on: ubuntu-24.04
@@ -48,7 +51,7 @@ jobs:
       - uses: ./.github/actions/tools
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" bash -c "$COMMAND"
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: logs-${{ strategy.job-index }}
           path: target/xtask

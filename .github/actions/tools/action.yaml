@@ -3,7 +3,7 @@ description: Installs Rust and micromamba. The project's commands install the re
 runs:
   using: composite
   steps:
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
         # The tests run as root, and leave files there that the runner's user cannot remove.

@@ -97,3 +97,18 @@ fn kubectl_of(image: &str, folder: &Path) -> anyhow::Result<PathBuf> {
     docker(&["rm", "-v", &container])?;
     copied.map(|_| kubectl)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_workflows_that_run_tests_choose_the_image_that_has_the_provisioner() {
+        for name in ["ci", "scheduled"] {
+            let path = tools::workspace().join(format!(".github/workflows/{name}.yaml"));
+            let text = std::fs::read_to_string(path).unwrap();
+            let workflow: serde_json::Value = serde_saphyr::from_str(&text).unwrap();
+            assert_eq!(workflow["env"]["E2E_KUBERNETES"], "packages", "{name}");
+        }
+    }
+}

@@ -34,9 +34,15 @@ impl Key {
             .context("signing needs cosign 3, the key, and its password in COSIGN_PASSWORD")
     }
 
-    /// Signs a chart, or an image and that of each processor in it.
+    /// Signs a chart, or an image and that of each processor in it. Kyverno finds no bundle in a registry without the
+    /// referrers API, such as GitHub's, so there is also a signature in cosign's older format, under a tag.
     pub(super) fn sign(&self, repository: &str, digest: &str) -> anyhow::Result<()> {
-        self.cosign("sign", &["--recursive", &format!("{repository}@{digest}")])
+        let subject = format!("{repository}@{digest}");
+        self.cosign(
+            "sign",
+            &["--recursive", "--new-bundle-format=false", &subject],
+        )?;
+        self.cosign("sign", &["--recursive", &subject])
     }
 
     pub(super) fn attach_sbom(

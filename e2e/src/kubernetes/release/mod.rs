@@ -30,6 +30,10 @@ const TESTS: &[Test] = &[
         refuse_changes,
     ),
     (
+        "the image also has a signature in the older format, which admission controllers read",
+        has_older_signature,
+    ),
+    (
         "the image carries the license, the notices and the SBOM",
         carries_notices,
     ),
@@ -98,6 +102,14 @@ fn refuse_changes(release: &Published) -> Found {
         &format!("verify --key other.pub {image}"),
         "failed to verify signature",
     )?;
+    Ok(String::new())
+}
+
+fn has_older_signature(release: &Published) -> Found {
+    release.run(&format!(
+        "cosign verify --new-bundle-format=false --key cosign.pub --insecure-ignore-tlog {}",
+        release.image()
+    ))?;
     Ok(String::new())
 }
 

@@ -28,6 +28,7 @@ mod variant;
 pub use cluster::Cluster;
 pub use control::{Control, send_command};
 pub use java::{JavaServer, JavaTools};
+pub use kubernetes::frozen_node_reports;
 pub use poll::until;
 pub use process::{End, Process};
 pub use report::{BrokerReport, ClusterReport, NameServerReport};

@@ -88,6 +88,7 @@ fn scenarios() -> Vec<Scenario> {
         One(controllers::bad_leader),
     );
     add(&["waits"], None, Several(waits::measure));
+    add(&[waits::FROZEN_NODE], None, Several(waits::frozen_node));
     add(&["large"], None, Measure::Large);
     add(&gaps::NAMES, None, One(gaps::measure));
     add(

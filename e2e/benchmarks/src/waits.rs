@@ -1,4 +1,5 @@
-//! How long applications wait when a master is moved, is killed or loses its disk, with our servers and with Java's.
+//! How long applications wait when a master is moved, is killed or loses its disk, with our servers and with Java's,
+//! and when its node freezes on Kubernetes.
 //!
 //! **Invariant:** both have the recommended settings, and meet the same faults under the same default clients.
 
@@ -18,6 +19,7 @@ const CLIENTS: [(&str, &str); 2] = [("java5-plain", "remoting"), ("grpc-plain", 
 const SWITCHOVER: &str = "switchover";
 const KILL: &str = "master killed";
 const HUNG_DISK: &str = "master's disk hangs for 45 s";
+pub(crate) const FROZEN_NODE: &str = "waits: frozen node on Kubernetes";
 /// Longer than an election and a refresh of the routes.
 const HANGS_FOR: Duration = Duration::from_secs(45);
 
@@ -39,6 +41,25 @@ pub(crate) fn measure(_: &str, options: &Options) -> anyhow::Result<Vec<Row>> {
     }
     for row in &mut rows {
         row.require_no_failures(System::Ours.name());
+    }
+    Ok(rows)
+}
+
+/// The node also has the leading operator. Only this project's operator is measured.
+pub(crate) fn frozen_node(_: &str, options: &Options) -> anyhow::Result<Vec<Row>> {
+    if !options.wants(System::Ours) {
+        return Ok(Vec::new());
+    }
+    let reports = rmq_e2e::frozen_node_reports(options.rounds)?;
+    let runs: Vec<Vec<Figures>> = reports.iter().map(|it| figures(it).collect()).collect();
+    let mut rows = Vec::new();
+    for (index, (_, client)) in CLIENTS.into_iter().enumerate() {
+        let own = runs.iter().map(|run| run[index].clone());
+        let series = Series::new(System::Ours.name(), own.collect());
+        let name = format!("Kubernetes node of the master and the operator freezes, {client}");
+        let mut row = Row::new(&name, vec![series]);
+        row.require_no_failures(System::Ours.name());
+        rows.push(row);
     }
     Ok(rows)
 }

@@ -42,7 +42,7 @@ const PLACES: &[(&str, &str, &str)] = &[
 /// A proxy that runs.
 #[derive(Debug)]
 pub(super) struct Api {
-    socket: PathBuf,
+    pub(super) socket: PathBuf,
     _proxy: Process,
 }
 

@@ -73,6 +73,13 @@ impl KubeCluster {
         cluster.connect()
     }
 
+    /// Starts a new cluster with an image of the tested binary.
+    pub(super) fn with_tested_binary() -> anyhow::Result<Self> {
+        let mut cluster = Self::new(IMAGE)?;
+        cluster.start_own(false, None)?;
+        cluster.connect()
+    }
+
     fn new(repository: &str) -> anyhow::Result<Self> {
         let progress = Progress::start();
         let folder = tempfile::tempdir().context("no temporary folder")?;
@@ -306,6 +313,11 @@ impl KubeCluster {
     pub(super) fn write(&self, method: &str, path: &str, body: &str) -> anyhow::Result<()> {
         let api = self.api.as_ref().context("no proxy runs")?;
         api.write(method, path, body)
+    }
+
+    /// The socket at which the API server takes plain HTTP, with every right.
+    pub(super) fn api_socket(&self) -> anyhow::Result<&Path> {
+        Ok(&self.api.as_ref().context("no proxy runs")?.socket)
     }
 
     /// Whether the API server is ready.

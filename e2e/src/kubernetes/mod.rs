@@ -21,6 +21,7 @@ mod own;
 mod pod;
 pub(crate) mod program;
 mod promises;
+mod relay;
 pub(crate) mod release;
 mod rocketmq;
 mod skew;
@@ -30,6 +31,7 @@ mod tools;
 mod writes;
 
 use crate::lanes::side_by_side;
+use crate::suite::unnoticed::EventReport;
 use crate::suite::{Case, Chosen, NotHere, Outcome, Suite};
 use cluster::KubeCluster;
 use promises::{Promise, Shared};
@@ -89,6 +91,15 @@ pub(crate) fn run(suite: Suite, chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
         cases.extend(series(&late).iter().flat_map(try_series));
     }
     Ok(cases)
+}
+
+/// What a frozen node costs default clients, in each of so many runs, on a new cluster with the tested binary.
+pub fn frozen_node_reports(runs: u32) -> anyhow::Result<Vec<EventReport>> {
+    let cluster = KubeCluster::with_tested_binary()?;
+    operator::install(&cluster)?;
+    (0..runs)
+        .map(|_| promises::frozen_node::play(&cluster))
+        .collect()
 }
 
 /// Those that share a cluster are one series, and every other one is its own.

@@ -1,6 +1,6 @@
 //! The loss of a node.
 //!
-//! **Invariant:** only the network of one of the test's own node containers is changed, and it is restored on drop.
+//! **Invariant:** only one of the test's own node containers is changed, and it is restored on drop.
 
 use super::docker::docker;
 
@@ -29,6 +29,26 @@ impl<'a> Outage<'a> {
 impl Drop for Outage<'_> {
     fn drop(&mut self) {
         if let Err(error) = self.iptables("-D") {
+            eprintln!("{error:#}");
+        }
+    }
+}
+
+/// A node whose processes stand still, until this is dropped. Its kernel still acknowledges packets.
+pub(super) struct Frozen<'a> {
+    node: &'a str,
+}
+
+impl<'a> Frozen<'a> {
+    pub(super) fn of(node: &'a str) -> anyhow::Result<Self> {
+        docker(&["pause", node])?;
+        Ok(Self { node })
+    }
+}
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        if let Err(error) = docker(&["unpause", self.node]) {
             eprintln!("{error:#}");
         }
     }

@@ -3,8 +3,10 @@
 //! **Invariant:** clients use the address that the status tells.
 
 use super::super::Found;
+use super::super::api::path_of;
 use super::super::cluster::KubeCluster;
 use super::super::command::timeout;
+use super::super::no_room::NoRoom;
 use super::super::rocketmq::{CHANGE, READY, RocketMq, condition, message};
 use anyhow::Context as _;
 use rmq_net::x509::{self, Validity};
@@ -12,6 +14,7 @@ use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
+use serde_json::Value;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +35,46 @@ pub(super) fn within_brokers(kube: &KubeCluster) -> Found {
     send_and_receive(&cluster)
 }
 
+/// The brokers are the proxies, so their readiness decides whether the Service has endpoints.
+pub(super) fn within_brokers_and_one_name_server(kube: &KubeCluster) -> Found {
+    let spec = "{nameServer: {replicas: 2}, proxy: {mode: Local}, \
+                brokers: {groups: 1, replicasPerGroup: 0, storage: {size: 1Gi}}}";
+    let (cluster, _) = RocketMq::up(kube, "gateway-half", spec)?;
+    let namespace = cluster.namespace();
+    let broker = cluster.named("broker-0-0");
+    let count_losses = || {
+        let log = kube.kubectl(&["-n", namespace, "logs", &broker])?;
+        anyhow::Ok(log.matches("not registered with the NameServer").count())
+    };
+    let at_start = count_losses()?;
+    let _no_room = NoRoom::for_pods_of(&cluster)?;
+    kube.kubectl(&[
+        "-n",
+        namespace,
+        "delete",
+        "pod",
+        &cluster.named("namesrv-1"),
+        "--wait=false",
+    ])?;
+    crate::until(CHANGE, "the broker has lost the NameServer", || {
+        Ok(count_losses()? > at_start)
+    })?;
+    // The kubelet would need some more probes to notice a failure.
+    kube.text(&format!(
+        "{}/{broker}:5557/proxy/readyz",
+        path_of(namespace, "pod")?
+    ))?;
+    let object = cluster.until(CHANGE, "the status lacks a NameServer", |object| {
+        object["status"]["nameServers"]["ready"] == 1
+    })?;
+    anyhow::ensure!(
+        object["status"]["groups"]["ready"] == 1,
+        "{}",
+        object["status"]
+    );
+    exchange(&cluster, &object)
+}
+
 fn up<'a>(kube: &'a KubeCluster, name: &str, proxy: &str) -> anyhow::Result<RocketMq<'a>> {
     let spec = format!(
         "{{nameServer: {{replicas: 1}}, proxy: {proxy}, \
@@ -41,7 +84,10 @@ fn up<'a>(kube: &'a KubeCluster, name: &str, proxy: &str) -> anyhow::Result<Rock
 }
 
 pub(super) fn send_and_receive(cluster: &RocketMq<'_>) -> Found {
-    let object = cluster.until_ready(READY)?;
+    exchange(cluster, &cluster.until_ready(READY)?)
+}
+
+fn exchange(cluster: &RocketMq<'_>, object: &Value) -> Found {
     let endpoints = &object["status"]["endpoints"];
     let gateway = endpoints["proxyGrpc"]
         .as_str()

@@ -61,6 +61,8 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     });
     // That is told of every NameServer that is added.
     events.retain(|event| event["reason"] != "NoLongerReady");
+    // And that of every manifest without a memory limit.
+    events.retain(|event| event["reason"] != "MemoryUnbounded");
     anyhow::ensure!(events.is_empty(), "warnings: {}", Value::from(events));
     Ok(format!("({written} labels in {seconds:.1} s)"))
 }

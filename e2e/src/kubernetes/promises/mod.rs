@@ -19,6 +19,7 @@ mod evictions;
 mod faults;
 mod fence;
 mod first_cluster;
+pub(super) mod frozen_node;
 mod full_disk;
 mod gateway;
 mod history;
@@ -64,6 +65,7 @@ mod undelivered;
 mod under_load;
 mod unnoticed;
 mod upgrade;
+mod watches;
 
 use super::Found;
 use super::cluster::KubeCluster;
@@ -204,6 +206,12 @@ pub(super) const EARLY: &[Promise] = &[
         "operator-failover",
         "when the operator that works is killed, the other takes over",
         operators::leader_lost,
+    ),
+    on(
+        &stage::CALM,
+        "stale-status",
+        "the plugin calls a status stale while no operator runs",
+        operators::stale_status,
     ),
     on(
         &stage::CALM,
@@ -429,6 +437,11 @@ pub(super) const LATE: &[Promise] = &[
         under_load::skewed_clocks,
     ),
     promise(
+        "node-frozen",
+        "a node that freezes with the master and the leading operator costs clients of both protocols 10 s at most",
+        frozen_node::check,
+    ),
+    promise(
         "node-lost",
         "a lost node is named, and its broker, controller and NameServer are replaced once the manifest allows it",
         lost_node::check,
@@ -444,6 +457,11 @@ pub(super) const LATE: &[Promise] = &[
         "control-plane-down",
         "a master is replaced while neither an operator nor an API server runs",
         under_load::no_control_plane,
+    ),
+    promise(
+        "operator-watches",
+        "an operator with a thousand objects misses none while its watches break, go silent and expire",
+        watches::check,
     ),
 ];
 

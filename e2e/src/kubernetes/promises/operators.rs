@@ -55,3 +55,28 @@ pub(super) fn reinstalled(group: &Group<'_>) -> Found {
     anyhow::ensure!(before.iter().all(|pod| after.contains(pod)), "{after:?}");
     Ok(String::new())
 }
+
+/// `kubectl rmq status` with and without an operator.
+pub(super) fn stale_status(group: &Group<'_>) -> Found {
+    let cluster = &group.cluster;
+    let status = || {
+        cluster
+            .kube
+            .plugin(cluster.namespace(), &["status", cluster.name()])
+    };
+    let until_current = || {
+        crate::until(READY, "the status is shown without a doubt", || {
+            let said = status()?;
+            Ok(said.starts_with(cluster.name()) && !said.contains("note: "))
+        })
+    };
+    until_current()?;
+    let said = operator::without(cluster.kube, status)?;
+    let first = said.lines().next().unwrap_or_default();
+    anyhow::ensure!(
+        first.contains("is stale: no operator has renewed"),
+        "{said}"
+    );
+    until_current()?;
+    Ok(String::new())
+}

@@ -429,6 +429,11 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
         gateway::within_brokers,
     ),
     promise(
+        "proxy-one-name-server",
+        "brokers that are proxies too stay in their Service when one of two NameServers is lost",
+        gateway::within_brokers_and_one_name_server,
+    ),
+    promise(
         "invalid-specs",
         "every wrong spec is refused with our words",
         refusals::check,

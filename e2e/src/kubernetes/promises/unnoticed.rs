@@ -75,7 +75,7 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     Ok(format!("\n{tables}"))
 }
 
-fn pods(group: &Group<'_>, component: &str) -> anyhow::Result<Vec<Value>> {
+pub(super) fn pods(group: &Group<'_>, component: &str) -> anyhow::Result<Vec<Value>> {
     let cluster = &group.cluster;
     let labels = format!(
         "rocketmq.rs/cluster={},app.kubernetes.io/component={component}",

@@ -174,7 +174,7 @@ impl Node {
 fn name_silent(mut peers: BTreeMap<NodeId, String>, heard: &BTreeMap<NodeId, Standing>) {
     peers.retain(|id, _| !heard.contains_key(id));
     tracing::warn!(
-        silent = Vec::from_iter(peers.into_values()).join(", "),
+        silent = peers.into_values().collect::<Vec<_>>().join(", "),
         "this controller's volume is empty, so it takes no part until it has heard from the others. Start \
          them; if one is gone for good and no leader is left, empty the volumes of all controllers"
     );

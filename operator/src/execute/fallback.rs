@@ -4,7 +4,6 @@ use super::{Executor, StepError};
 use crate::build::Kind;
 use crate::live::fallback::Fallback;
 use crate::model::Component;
-use crate::runtime::context::ReconcileError;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use kube::Resource as _;
 
@@ -29,11 +28,9 @@ impl Executor<'_> {
             set = Fallback::new(&set, working, halted).impose(&set, &template);
         }
         let about = handle.cluster.object_ref(&());
-        let applied = self
-            .context()
+        self.context()
             .ensure(handle.namespace(), &set, &about)
-            .await;
-        applied.map_err(ReconcileError::from)?;
+            .await?;
         Ok(())
     }
 
@@ -42,8 +39,8 @@ impl Executor<'_> {
         let writer = &self.context().writer;
         let found = writer
             .fetch(self.handle.namespace(), Kind::ControllerRevision, revision)
-            .await;
-        let found = found.map_err(ReconcileError::from)?.unwrap_or_default();
+            .await?
+            .unwrap_or_default();
         let template = found.pointer("/data/spec/template").cloned();
         let template = template.and_then(|it| serde_json::from_value(it).ok());
         template

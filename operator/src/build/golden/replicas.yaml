@@ -178,7 +178,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 6df27159cbd00735
+    rocketmq.rs/applied-hash: 753da935b0398209
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -218,7 +218,9 @@ spec:
         count(up{namespace="mq",rocketmq_rs_cluster="shop",pod=~".+-controller-[0-9]+"})) unless
         (max(rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"}) == 1 and
         count(rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"} unless on (pod)
-        rocketmq_ready{namespace="mq",rocketmq_rs_cluster="shop"} == 0) >= 2)
+        rocketmq_ready{namespace="mq",rocketmq_rs_cluster="shop"} == 0) * 2 >
+        (max(rocketmq_controller_voters{namespace="mq",rocketmq_rs_cluster="shop"} and on (pod)
+        rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"} == 1) or vector(3)))
       for: 1m
       labels:
         namespace: mq

@@ -599,6 +599,17 @@ fn brokers_and_controllers_say_whether_they_may_be_stopped_and_whether_they_are_
 }
 
 #[test]
+fn a_frozen_controller_does_not_keep_the_state_of_the_quorum_from_being_said() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = ruled(&dir, 3);
+    let frozen = pid(&cluster.json(), "/controllers/2/pid");
+    signal(frozen, Signal::STOP);
+    cluster.said("only 2 of 3 controllers agree on the leader");
+    signal(frozen, Signal::CONT);
+    assert_eq!(cluster.terminate().code(), Some(0));
+}
+
+#[test]
 fn a_cluster_goes_on_when_nobody_reads_what_it_says() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = up(&dir);

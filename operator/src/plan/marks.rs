@@ -14,6 +14,8 @@ enum Stays {
     Needed,
     #[error("the members that remain still run with a higher minInSync")]
     Required,
+    #[error("clients may still send to it until they have refreshed their routes")]
+    Addressed,
     #[error(
         "it has yet to show that the master holds its log; if it cannot run again, give that log up by deleting its PVC"
     )]
@@ -116,6 +118,11 @@ fn final_mark(
         && !seen.is_hung(ordinal);
     if may_stand_in && too_few_remain(seen, wanted) {
         return Err(Stays::Required);
+    }
+    // Its Service goes with it, so it could not forward their requests while it stops.
+    let is_addressed = seen.broker(ordinal).is_some_and(|it| it.serves_old_routes);
+    if is_addressed && !seen.is_hung(ordinal) {
+        return Err(Stays::Addressed);
     }
     if seen.volume_is(ordinal, VolumePhase::Lost) {
         return Ok(None);

@@ -133,6 +133,24 @@ fn a_former_master_is_restarted_only_when_its_clients_have_moved() {
 }
 
 #[test]
+fn a_former_master_leaves_its_group_only_when_its_clients_have_moved() {
+    let (mut world, _) = running(THREE);
+    let two = desired(&THREE.replace("replicasPerGroup: 2", "replicasPerGroup: 1"));
+    world.settle(&two, 0);
+    for serves_old_routes in [true, false] {
+        let brokers = &mut world.observed.groups.get_mut(&0).unwrap().brokers;
+        let Some(Answer::Known(leaver)) = brokers.get_mut(&2) else {
+            panic!("member 2 does not run");
+        };
+        leaver.serves_old_routes = serves_old_routes;
+        let planned = plan(&world.observed, &two, world.now);
+        let mut steps = planned.steps.iter();
+        let is_released = steps.any(|step| matches!(step, Step::MarkVolume { .. }));
+        assert_eq!(is_released, !serves_old_routes, "{planned:?}");
+    }
+}
+
+#[test]
 fn a_master_restarts_as_it_is_when_the_manifest_says_so() {
     let spec = THREE.replace("{canary", "{masterUpdate: InPlace, canary");
     let (mut world, desired) = running(&spec);

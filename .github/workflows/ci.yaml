@@ -19,6 +19,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The sample of an upgrade builds the last release.
+          fetch-depth: 0
       - uses: ./.github/actions/tools
       # The Kubernetes tests need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run

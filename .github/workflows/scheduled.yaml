@@ -28,20 +28,19 @@ jobs:
       fail-fast: false
       matrix:
         command:
-          - cargo xtask test --full
-          - cargo xtask test --only kubernetes-soak
-          - rustup target add aarch64-unknown-linux-gnu && cargo xtask test --only arm64
+          - cargo xtask test --depth full --seed "$RUN"
+          - "cargo xtask test kubernetes-soak::"
+          - "cargo build --release && ROCKETMQ_BIN=target/release/rocketmq cargo xtask test large::"
+          - "rustup target add aarch64-unknown-linux-gnu && cargo xtask test arm64::"
           - cargo xtask fuzz
           - cargo build --workspace --bins && target/debug/rmq-e2e campaign --seed "$SEED" --faults 500
           - cargo build --workspace --bins && target/debug/rmq-e2e lifecycle --seed "$SEED"
     env:
       COMMAND: ${{ matrix.command }}
       CARGO_INCREMENTAL: "0"
-      # Property tests and the failover and kill suites draw their own seeds, and print them.
-      # These are the first of a range, so the zeros keep the runs apart.
+      RUN: ${{ github.run_number }}
+      # This is the first of a range, so the zeros keep the runs apart.
       SEED: ${{ github.run_number }}0000
-      SIM_FIRST: ${{ github.run_number }}0000
-      E2E_EDITS_SEED: ${{ github.run_number }}0000
     steps:
       - uses: actions/checkout@v5
         with:

@@ -1,5 +1,6 @@
 //! Project chores: `cargo xtask tidy` checks what the compiler does not, `cargo xtask test` runs
-//! the tests, `cargo xtask fuzz` runs the fuzz targets, `cargo xtask version` changes the version,
+//! the tests, `cargo xtask generate` rewrites the generated files,
+//! `cargo xtask fuzz` runs the fuzz targets, `cargo xtask version` changes the version,
 //! `cargo xtask image` makes the container image, `cargo xtask release` publishes it with the charts,
 //! `cargo xtask bench` runs the benchmarks, `cargo xtask site` builds the manual's site, and
 //! `cargo xtask dist` makes the release archives.
@@ -13,6 +14,7 @@ mod bench;
 mod charts;
 mod dist;
 mod fuzz;
+mod generate;
 mod image;
 mod inventory;
 // Not by way of its crate, which every chore would then have to wait for.
@@ -33,12 +35,11 @@ use std::process::ExitCode;
 
 const USAGE: &str = "\
 usage: cargo xtask tidy
-       cargo xtask test [--full | --only PART]
-       cargo xtask e2e [--list] [FILTER] [--exact] [--skip FILTER]
+       cargo xtask test [FILTER...] [--label LABEL] [--skip FILTER] [--depth DEPTH] [--seed N] [--list | --suites]
+       cargo xtask generate
        cargo xtask bench [--list] [WORDS] [--save] | --render | --help
        cargo xtask fuzz [--seconds N] [TARGET...]
        cargo xtask fuzz --replay TARGET FILE
-       cargo xtask charts
        cargo xtask site [--serve]
        cargo xtask version X.Y.Z
        cargo xtask image [--quick] [--profile image-dev] [--arch amd64,arm64] [--program FILE,FILE] [--name NAME:TAG] [--out FILE]
@@ -48,14 +49,16 @@ usage: cargo xtask tidy
 
 tidy   layers, sizes, headers, names, ignored tests, generated files, versions, links, features, machine paths
 test   all Rust tests, a failover with real processes and, with a JDK and Maven, the official Java clients.
-       It needs no root and installs nothing. --full runs every suite, and --only ci what CI adds; as root on
-       Debian those install what they need. e2e/README.md lists the other parts and the variables
-e2e    lists or runs single end-to-end tests, with the options of cargo test
+       It needs no root and installs nothing. A filter is a part of a test's name, after SUITE:: or CRATE:: if wanted.
+       --depth   quick (what differs from main, or from --since REF), usual, ci, full or weekly
+                 [usual; with a filter or a label, full]. As root on Debian, ci and deeper install what they need
+       --seed    repeats all random choices
+       --list    prints the chosen tests; --suites prints each suite's depth, labels and needs
+       --production-image  gives the Kubernetes tests the optimised image instead of the dev build
+generate rewrites every generated file: CRDs, charts, references, tables, the gRPC code and golden files
 bench  measures the release build beside other systems. --save updates the results file, and the tables and
        charts of the manual; --render only generates those again
 fuzz   runs each target, or the named ones, under libFuzzer for N seconds [60]; needs a C++ compiler
-charts copies crds/ into their chart, and generates the schema of the cluster chart's values and the
-       CRD and chart value references in docs/reference/
 site   builds the manual as a static site [target/site], and with --serve shows it on loopback; needs Node.js 20.19.
        SITE_BASE names the path under which it will be hosted [/]
 version sets the version in the Cargo files, the charts, the examples, the Dockerfile and the manual
@@ -80,9 +83,8 @@ fn main() -> ExitCode {
             Ok(true)
         }
         ["tidy"] => tidy::run(),
-        ["test"] => test::run("usual"),
-        ["test", "--full"] => test::run("all"),
-        ["test", "--only", what] => test::run(what),
+        ["test", options @ ..] => test::run(options),
+        ["generate"] => generate::run(),
         ["e2e", options @ ..] => test::end_to_end(options),
         ["fuzz", options @ ..] => fuzz::run(options),
         ["bench", options @ ..] => bench::run(options),

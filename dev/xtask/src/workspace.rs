@@ -4,6 +4,7 @@
 //! data never fails a check.
 
 use anyhow::Context as _;
+use serde::Deserialize;
 use std::ffi::OsStr;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -45,6 +46,34 @@ pub(crate) fn output(program: impl AsRef<OsStr>, words: &[&str]) -> anyhow::Resu
         String::from_utf8_lossy(&output.stderr).trim()
     );
     String::from_utf8(output.stdout).with_context(|| format!("`{shown}` says what is no text"))
+}
+
+/// A crate of the workspace.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Package {
+    pub(crate) name: String,
+    pub(crate) manifest_path: PathBuf,
+    pub(crate) dependencies: Vec<Dependency>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Dependency {
+    pub(crate) name: String,
+    pub(crate) kind: Option<String>,
+    pub(crate) path: Option<PathBuf>,
+}
+
+/// Every crate of the workspace.
+pub(crate) fn packages() -> anyhow::Result<Vec<Package>> {
+    #[derive(Deserialize)]
+    struct Metadata {
+        packages: Vec<Package>,
+    }
+    let text = output(
+        env!("CARGO"),
+        &["metadata", "--format-version=1", "--no-deps"],
+    )?;
+    Ok(serde_json::from_str::<Metadata>(&text)?.packages)
 }
 
 /// Builds the binary as `cargo run` does. With `--package`, its dependencies would get other features.

@@ -31,9 +31,9 @@ enum Command {
         /// The server: ours, or the Java one (to test the suite itself)
         #[arg(long, value_enum, default_value = "ours")]
         against: Against,
-        /// Only these tests: Java classes (A,B or package.A#method), Go's -run, or a part of a scenario's name
+        /// Only these tests: Java classes (A,B or package.A#method), Go's -run, or a part of a name. Can be repeated
         #[arg(long)]
-        only: Option<String>,
+        only: Vec<String>,
         /// How many kills the suite `kill` makes [default: 25, or E2E_KILL_ROUNDS]
         #[arg(long)]
         rounds: Option<u32>,
@@ -88,7 +88,7 @@ fn main() -> ExitCode {
             let log = log.unwrap_or_else(|| {
                 std::env::temp_dir().join(format!("rmq-e2e-{}.log", std::process::id()))
             });
-            suite::run(suite, against, only.as_deref(), rounds, &log)
+            suite::run(suite, against, &only, rounds, &log)
                 .and_then(|results| show(&results, report, &log))
         }
     };

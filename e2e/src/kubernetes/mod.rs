@@ -32,7 +32,7 @@ mod writes;
 
 use crate::lanes::side_by_side;
 use crate::suite::unnoticed::EventReport;
-use crate::suite::{Case, Chosen, NotHere, Outcome, Suite};
+use crate::suite::{Case, Chosen, NotHere, Outcome};
 use cluster::KubeCluster;
 use promises::{Promise, Shared};
 use source::Source;
@@ -43,39 +43,36 @@ use std::time::Instant;
 /// What came of a promise: figures of a success.
 type Found = anyhow::Result<String>;
 
-/// The tests after the first ones; those in the middle run side by side. Soaks take too long for every run.
-fn turns(suite: Suite) -> [&'static [Promise]; 3] {
-    if suite == Suite::KubernetesSoak {
+/// Which tests a cluster is started for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Set {
+    Usual,
+    /// They take too long for every run.
+    Soaks,
+}
+
+/// The tests after the first ones; those in the middle run side by side.
+fn turns(set: Set) -> [&'static [Promise]; 3] {
+    if set == Set::Soaks {
         [&[], promises::SOAKS, &[]]
     } else {
         [promises::EARLY, promises::TOGETHER, promises::LATE]
     }
 }
 
-/// The tests that one of the words means, which are separated by `|`; without words, all.
-pub(crate) fn tests(suite: Suite, words: &str) -> anyhow::Result<Vec<String>> {
-    let all = || {
-        promises::FIRST
-            .iter()
-            .chain(turns(suite).into_iter().flatten())
-    };
-    // Each word by itself: one that a renamed test left behind would shrink the run in silence.
-    for word in words.split_terminator('|') {
-        anyhow::ensure!(
-            all().any(|promise| promise.is_meant_by(word)),
-            "no test has {word} in its name or sentence"
-        );
-    }
-    let meant = all().filter(|promise| words.is_empty() || promise.is_meant_by(words));
-    Ok(meant.map(Promise::title).collect())
+pub(crate) fn tests(set: Set) -> Vec<String> {
+    let all = promises::FIRST
+        .iter()
+        .chain(turns(set).into_iter().flatten());
+    all.map(Promise::title).collect()
 }
 
 /// Gets a cluster and runs the chosen tests. A cluster that does not start is an error.
-pub(crate) fn run(suite: Suite, chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
+pub(crate) fn run(set: Set, chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
     let first: Vec<&Promise> = promises::FIRST.iter().collect();
     let is_chosen = |promise: &&Promise| chosen.has(&promise.title());
     let [early, together, late]: [Vec<&Promise>; 3] =
-        turns(suite).map(|turn| turn.iter().filter(is_chosen).collect());
+        turns(set).map(|turn| turn.iter().filter(is_chosen).collect());
     let cluster = KubeCluster::ready(&Source::from_environment()?)?;
     let try_series = |series: &&[&Promise]| -> Vec<Case> {
         let mut shared = Shared::default();
@@ -189,19 +186,5 @@ fn try_one<'a>(cluster: &'a KubeCluster, promise: &Promise, shared: &mut Shared<
         name,
         outcome,
         detail,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_name_in_brackets_that_no_test_has_is_an_error_even_if_sentences_have_the_word() {
-        let chosen = |words| tests(Suite::Kubernetes, words);
-        assert_eq!(chosen("[readme]|[switchover]").unwrap().len(), 2);
-        assert!(chosen("[readme]|master").unwrap().len() > 2);
-        let error = chosen("[readme]|[master]").unwrap_err();
-        assert!(error.to_string().contains("[master]"), "{error}");
     }
 }

@@ -67,7 +67,7 @@ impl Emulated {
     fn start() -> anyhow::Result<Self> {
         let data = tempfile::Builder::new().prefix("rmq-arm64-").tempdir()?;
         let binary = unpack(data.path()).with_context(|| {
-            format!("cannot unpack {ARCHIVE}, which `cargo xtask test --only arm64` builds")
+            format!("cannot unpack {ARCHIVE}, which `cargo xtask test arm64::` builds")
         })?;
         let manifest = data.path().join("manifest.yaml");
         let text = format!(

@@ -3,9 +3,10 @@
 //! **Invariant:** a suite runs once, with all of its chosen tests, because they may share a cluster. A check that
 //! the suite adds, such as the verdict on the whole history, belongs to each of them.
 
+use super::runner::Call;
+use super::suites::SUITES;
 use super::{Case, Chosen, Outcome, Suite};
 use crate::target::Against;
-use clap::ValueEnum as _;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use std::sync::{Arc, LazyLock};
 
@@ -14,10 +15,8 @@ pub fn test(mut arguments: Arguments) -> anyhow::Result<bool> {
     // Some suites need the host to themselves.
     arguments.test_threads.get_or_insert(1);
     let mut all = Vec::new();
-    for suite in Suite::value_variants() {
-        if *suite != Suite::KubernetesTools {
-            all.extend(trials(*suite, &arguments)?);
-        }
+    for suite in SUITES {
+        all.extend(trials(*suite, &arguments)?);
     }
     anyhow::ensure!(
         arguments.list || !all.iter().all(|it| arguments.is_filtered_out(it)),
@@ -31,9 +30,8 @@ pub fn test(mut arguments: Arguments) -> anyhow::Result<bool> {
 }
 
 fn trials(suite: Suite, arguments: &Arguments) -> anyhow::Result<Vec<Trial>> {
-    let value = suite.to_possible_value().unwrap_or_default();
-    let prefix = value.get_name();
-    let is_ignored = matches!(suite, Suite::KubernetesSoak | Suite::Large | Suite::Arm64);
+    let prefix = suite.name;
+    let is_ignored = suite.is_ignored;
     let path = |name: &str| format!("{prefix}::{name}");
     let is_chosen = |name: &&String| {
         let trial = Trial::test(path(name), || Ok(())).with_ignored_flag(is_ignored);
@@ -43,7 +41,14 @@ fn trials(suite: Suite, arguments: &Arguments) -> anyhow::Result<Vec<Trial>> {
     let chosen = Chosen(names.iter().filter(is_chosen).cloned().collect());
     let log = std::env::temp_dir().join(format!("rmq-e2e-{}-{prefix}.log", std::process::id()));
     let run = Arc::new(LazyLock::new(move || {
-        (suite.play(Against::Ours, &chosen, None, None, &log), chosen)
+        let call = Call {
+            against: Against::Ours,
+            chosen: &chosen,
+            only: None,
+            rounds: None,
+            log: &log,
+        };
+        (suite.play(&call), chosen)
     }));
     let trials = names.into_iter().map(|name| {
         let run = Arc::clone(&run);

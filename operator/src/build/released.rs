@@ -1,7 +1,7 @@
 //! Pins the pod templates of manifests that are already in use, configuration hashes included.
 //!
 //! **Invariant:** upgrading the operator restarts no pod. Kubernetes derives a revision from the whole template, so
-//! a new feature may change it only for manifests that ask for the feature. `RMQ_GOLDEN=write` does not rewrite the
+//! a new feature may change it only for manifests that ask for the feature. `cargo xtask generate` does not rewrite the
 //! pins: change one only together with a note in CHANGELOG.md.
 
 use super::object::hash;

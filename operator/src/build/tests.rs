@@ -1,5 +1,5 @@
-//! Every object that is built, compared with a file a person has read. `RMQ_GOLDEN=write` writes
-//! the files anew.
+//! Every object that is built, compared with a file a person has read. `cargo xtask generate` writes
+//! the files again.
 
 use super::*;
 use rmq_operator_api::parse_manifest;
@@ -197,7 +197,7 @@ fn compare(name: &str, objects: &[Object]) {
     let golden = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         golden == text,
-        "{} differs; RMQ_GOLDEN=write writes it anew. Now:\n{text}",
+        "{} differs; `cargo xtask generate` writes it again. Now:\n{text}",
         path.display()
     );
 }

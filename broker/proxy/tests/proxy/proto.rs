@@ -1,7 +1,7 @@
 //! What is committed of the proto file: the Rust code and the descriptor set for reflection.
 //!
-//! **Invariant:** both are what the generator makes of the text today. `RMQ_WRITE_PROTO=1 cargo test
-//! -p rmq-proxy proto::` writes them anew. The generator is a dependency of tests only, so that
+//! **Invariant:** both are what the generator makes of the text today. `cargo xtask generate`
+//! writes them again. The generator is a dependency of tests only, so that
 //! building the program needs neither it nor `protoc`.
 
 use std::fs;
@@ -49,8 +49,7 @@ fn proto_is_current() {
         let found = fs::read(&path).unwrap();
         assert!(
             found == bytes,
-            "src/proto/{name} is not what proto/rocketmq.proto says: \
-             RMQ_WRITE_PROTO=1 cargo test -p rmq-proxy proto::"
+            "src/proto/{name} is not what proto/rocketmq.proto says: run `cargo xtask generate`"
         );
     }
 }

@@ -8,6 +8,7 @@ mod crd_reference;
 mod table;
 mod values_reference;
 
+use crate::generate::COMMAND as GENERATE;
 use crate::workspace::{root, say};
 use anyhow::Context as _;
 use serde_json::{Map, Value, json};
@@ -19,8 +20,6 @@ const CHART_OF_KINDS: &str = "charts/operator-crds/files";
 const SCHEMA: &str = "charts/cluster/values.schema.json";
 const CRD_REFERENCE: &str = "docs/reference/crds.md";
 const VALUES_REFERENCE: &str = "docs/reference/chart-values.md";
-/// What writes the files that [`stale`] compares.
-pub(crate) const GENERATE: &str = "cargo xtask charts";
 
 /// Writes the generated files.
 pub(crate) fn run() -> anyhow::Result<bool> {

@@ -3,146 +3,199 @@
 //! **Invariant:** installs only on Debian as root, only what is missing, and through the system's
 //! own package manager; otherwise says what is missing and how to get it.
 
-use crate::workspace::{root, say};
+use super::row::Depth;
+use crate::workspace::{self, root, say};
 use anyhow::Context as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-struct Need {
+/// What a suite needs beside Rust.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Need {
+    /// A JDK and Maven.
+    Java,
+    Go,
+    /// A Go that builds the gRPC client. With an older one, the suite is left out.
+    NewGo,
+    /// Python and Node.js.
+    Scripts,
+    Openssl,
+    /// Node.js and Chromium.
+    Browser,
+    /// Networks of its own. Without root, the suite skips its tests and says so.
+    Network,
+    /// A cross compiler and an emulator, but not Rust's target.
+    Arm64,
+    /// What starts a Kubernetes.
+    Cluster,
+    /// The same, and what copies images.
+    Registry,
+    /// The commits of earlier releases.
+    History,
+}
+
+struct Tool {
     what: &'static str,
     program: &'static str,
     arguments: &'static [&'static str],
     debian_package: &'static str,
 }
 
-const JDK: Need = Need {
+const JDK: Tool = Tool {
     what: "a JDK of version 17 or later",
     program: "javac",
     arguments: &["--release", "17", "-version"],
     debian_package: "default-jdk-headless",
 };
-const MAVEN: Need = Need {
+const MAVEN: Tool = Tool {
     what: "Maven 3.6 or later",
     program: "mvn",
     arguments: &["-version"],
     debian_package: "maven",
 };
-const GO: Need = Need {
+const GO: Tool = Tool {
     what: "Go 1.19 or later",
     program: "go",
     arguments: &["version"],
     debian_package: "golang-go",
 };
 
-const PYTHON: Need = Need {
+const PYTHON: Tool = Tool {
     what: "Python 3 with venv",
     program: "python3",
     arguments: &["-c", "import ensurepip, venv"],
     debian_package: "python3-venv",
 };
-const NODE: Need = Need {
+const NODE: Tool = Tool {
     what: "Node 18 or later",
     program: "node",
     arguments: &["--version"],
     debian_package: "nodejs",
 };
-const NPM: Need = Need {
+const NPM: Tool = Tool {
     what: "npm",
     program: "npm",
     arguments: &["--version"],
     debian_package: "npm",
 };
-const CHROMIUM: Need = Need {
+const CHROMIUM: Tool = Tool {
     what: "Chromium, or the path of a compatible browser in E2E_CHROMIUM",
     program: "chromium",
     arguments: &["--version"],
     debian_package: "chromium",
 };
-const OPENSSL: Need = Need {
+const OPENSSL: Tool = Tool {
     what: "the openssl command",
     program: "openssl",
     arguments: &["version"],
     debian_package: "openssl",
 };
-const DOCKER: Need = Need {
+const DOCKER: Tool = Tool {
     what: "docker",
     program: "docker",
     arguments: &["--version"],
     debian_package: "docker.io",
 };
-const DOCKERD: Need = Need {
+const DOCKERD: Tool = Tool {
     what: "docker's daemon",
     program: "dockerd",
     arguments: &["--version"],
     debian_package: "docker.io",
 };
-const MMDEBSTRAP: Need = Need {
+const MMDEBSTRAP: Tool = Tool {
     what: "mmdebstrap, which makes the node's Debian",
     program: "mmdebstrap",
     arguments: &["--version"],
     debian_package: "mmdebstrap",
 };
-const FAKETIME: Need = Need {
+const FAKETIME: Tool = Tool {
     what: "faketime, which turns the clocks of pods",
     program: "faketime",
     arguments: &["-f", "+0", "true"],
     debian_package: "faketime",
 };
-const SKOPEO: Need = Need {
+const SKOPEO: Tool = Tool {
     what: "skopeo",
     program: "skopeo",
     arguments: &["--version"],
     debian_package: "skopeo",
 };
-const ARM64_COMPILER: Need = Need {
+const ARM64_COMPILER: Tool = Tool {
     what: "a C compiler and a C library for arm64",
     program: "aarch64-linux-gnu-gcc",
     arguments: &["--version"],
     debian_package: "crossbuild-essential-arm64",
 };
-const QEMU: Need = Need {
+const QEMU: Tool = Tool {
     what: "QEMU's emulator of arm64 processes",
     program: "qemu-aarch64",
     arguments: &["--version"],
     debian_package: "qemu-user",
 };
 
-const IP: Need = Need {
+const IP: Tool = Tool {
     what: "iproute2",
     program: "ip",
     arguments: &["-V"],
     debian_package: "iproute2",
 };
-const NFT: Need = Need {
+const NFT: Tool = Tool {
     what: "nftables",
     program: "nft",
     arguments: &["--version"],
     debian_package: "nftables",
 };
 
-/// Makes sure, where it may, that networks of a suite's own can be made; where it may not, that suite says
-/// so and skips its tests.
-pub(super) fn offer_network() {
-    offer(&[&IP, &NFT]);
+const CLUSTER: &[&Tool] = &[&GO, &DOCKER, &DOCKERD, &MMDEBSTRAP];
+
+impl Need {
+    /// Installs it, or says what is missing. In a run that `is_broad`, a missing cluster fails only its own steps.
+    pub(super) fn provide(self, is_broad: bool) -> anyhow::Result<()> {
+        let given = |name| std::env::var_os(name).is_some();
+        match self {
+            Self::Java => provide(&[&JDK, &MAVEN])?,
+            Self::Go | Self::NewGo => provide(&[&GO])?,
+            Self::Scripts => provide(&[&PYTHON, &NODE, &NPM])?,
+            Self::Openssl => provide(&[&OPENSSL])?,
+            Self::Browser if given("E2E_CHROMIUM") => provide(&[&NODE, &NPM])?,
+            Self::Browser => provide(&[&NODE, &NPM, &CHROMIUM])?,
+            Self::Network => offer(&[&IP, &NFT]),
+            Self::Arm64 => provide(&[&ARM64_COMPILER, &QEMU])?,
+            Self::Cluster if given("E2E_KUBECONFIG") || given("E2E_KIND") => provide(&[&GO])?,
+            Self::Cluster if is_broad => offer(&[CLUSTER, &[&JDK, &MAVEN, &FAKETIME]].concat()),
+            Self::Cluster => {
+                offer(&[&JDK, &MAVEN, &FAKETIME]);
+                provide(CLUSTER)?;
+            }
+            Self::Registry => offer(&[CLUSTER, &[&FAKETIME, &SKOPEO]].concat()),
+            Self::History => {}
+        }
+        Ok(())
+    }
+
+    /// Why a step that needs it is left out of a run of this depth, if it is.
+    pub(super) fn why_left_out(self, depth: Depth) -> Option<&'static str> {
+        match self {
+            Self::Java if depth <= Depth::Usual && !missing(&[&JDK, &MAVEN]).is_empty() => {
+                Some("this client needs JDK 17 or later, and Maven")
+            }
+            Self::NewGo if !go_makes_grpc_client() => Some("this client needs Go 1.24 or later"),
+            Self::History if depth <= Depth::Ci && !has_history() => {
+                Some("this clone lacks the earlier releases: run `git fetch --unshallow`")
+            }
+            _ => None,
+        }
+    }
 }
 
-/// Installs what a cluster needs, where it may. Otherwise the Kubernetes steps fail, and the others still run.
-pub(super) fn offer_cluster() {
-    offer(&[&GO, &DOCKER, &DOCKERD, &MMDEBSTRAP, &FAKETIME]);
+/// A shallow clone lacks it, and so does a new repository that was made from the files alone.
+fn has_history() -> bool {
+    /// Release 0.4.0.
+    const COMMIT: &str = "24c71b41";
+    workspace::output("git", &["cat-file", "-e", COMMIT]).is_ok()
 }
 
-/// The same for the rehearsal of a release.
-pub(super) fn offer_release() {
-    offer_cluster();
-    offer(&[&SKOPEO]);
-}
-
-/// What builds the arm64 image and runs it on another processor, except for Rust's target.
-pub(super) fn provide_arm64() -> anyhow::Result<()> {
-    provide(&[&JDK, &MAVEN, &ARM64_COMPILER, &QEMU])
-}
-
-fn offer(wanted: &[&Need]) {
+fn offer(wanted: &[&Tool]) {
     if !is_root() {
         return;
     }
@@ -151,49 +204,13 @@ fn offer(wanted: &[&Need]) {
     }
 }
 
-/// Makes sure that the official clients can be run: always those in Java; with `grpc` those of gRPC in
-/// Python and Node too.
-pub(super) fn provide_clients(go: bool, grpc: bool) -> anyhow::Result<()> {
-    let mut wanted = vec![&JDK, &MAVEN];
-    wanted.extend(go.then_some(&GO));
-    if grpc {
-        wanted.extend([&PYTHON, &NODE, &NPM]);
-    }
-    provide(&wanted)
-}
-
-pub(super) fn has_java() -> bool {
-    missing(&[&JDK, &MAVEN]).is_empty()
-}
-
 pub(super) fn has_openssl() -> bool {
     missing(&[&OPENSSL]).is_empty()
 }
 
-/// Makes sure that TLS can be tested against another implementation.
-pub(super) fn provide_openssl() -> anyhow::Result<()> {
-    provide(&[&OPENSSL])
-}
-
-/// Makes sure that the console can be tested in a browser.
-pub(super) fn provide_browser() -> anyhow::Result<()> {
-    let mut wanted = vec![&NODE, &NPM];
-    wanted.extend(
-        std::env::var_os("E2E_CHROMIUM")
-            .is_none()
-            .then_some(&CHROMIUM),
-    );
-    provide(&wanted)
-}
-
-/// Makes sure that charts can be rendered: helm is built from its Go module.
-pub(super) fn provide_charts() -> anyhow::Result<()> {
-    provide(&[&GO])
-}
-
 /// Whether the Go that runs in the folder of the gRPC client's tests, this computer's or the one that it
 /// fetches for them, can build that client.
-pub(super) fn go_makes_grpc_client() -> bool {
+fn go_makes_grpc_client() -> bool {
     is_since(&go_version(&root().join("e2e/clients/go-grpc")), 24)
 }
 
@@ -211,17 +228,7 @@ fn is_since(version: &str, minor: u32) -> bool {
     (next(), next()) >= (Some(1), Some(minor))
 }
 
-/// Makes sure that a cluster can be made.
-pub(super) fn provide_cluster() -> anyhow::Result<()> {
-    let given = |name| std::env::var_os(name).is_some();
-    if given("E2E_KUBECONFIG") || given("E2E_KIND") {
-        return provide(&[&GO]);
-    }
-    offer(&[&JDK, &MAVEN, &FAKETIME]);
-    provide(&[&GO, &DOCKER, &DOCKERD, &MMDEBSTRAP])
-}
-
-fn provide(wanted: &[&Need]) -> anyhow::Result<()> {
+fn provide(wanted: &[&Tool]) -> anyhow::Result<()> {
     let missing = missing(wanted);
     if missing.is_empty() {
         return Ok(());
@@ -235,9 +242,9 @@ fn provide(wanted: &[&Need]) -> anyhow::Result<()> {
     }
     let list: Vec<String> = missing
         .iter()
-        .map(|need| format!("{} (`{}`)", need.what, need.program))
+        .map(|tool| format!("{} (`{}`)", tool.what, tool.program))
         .collect();
-    let packages: Vec<&str> = missing.iter().map(|need| need.debian_package).collect();
+    let packages: Vec<&str> = missing.iter().map(|tool| tool.debian_package).collect();
     anyhow::bail!(
         "missing for these tests: {}. On Debian or Ubuntu: sudo apt-get install {}. \
          Without them: cargo xtask test",
@@ -246,17 +253,17 @@ fn provide(wanted: &[&Need]) -> anyhow::Result<()> {
     )
 }
 
-fn missing<'a>(wanted: &[&'a Need]) -> Vec<&'a Need> {
-    let there = |need: &Need| {
-        let run = Command::new(need.program)
-            .args(need.arguments)
+fn missing<'a>(wanted: &[&'a Tool]) -> Vec<&'a Tool> {
+    let there = |tool: &Tool| {
+        let run = Command::new(tool.program)
+            .args(tool.arguments)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .status();
         run.is_ok_and(|status| status.success())
     };
-    wanted.iter().copied().filter(|need| !there(need)).collect()
+    wanted.iter().copied().filter(|tool| !there(tool)).collect()
 }
 
 fn is_debian() -> bool {
@@ -269,8 +276,8 @@ fn is_root() -> bool {
     uids.and_then(|uids| uids.split_whitespace().nth(1)) == Some("0")
 }
 
-fn install(missing: &[&Need]) -> anyhow::Result<()> {
-    let mut packages: Vec<&str> = missing.iter().map(|need| need.debian_package).collect();
+fn install(missing: &[&Tool]) -> anyhow::Result<()> {
+    let mut packages: Vec<&str> = missing.iter().map(|tool| tool.debian_package).collect();
     packages.dedup();
     say(&format!("installing {}", packages.join(" ")));
     apt(&["update", "-qq"])?;

@@ -13,9 +13,29 @@ use std::time::{Duration, Instant};
 const PAUSE: Duration = Duration::from_millis(200);
 const SIGN_OF_LIFE: Duration = Duration::from_secs(30);
 const LINE_CHARS_MAX: usize = 100;
+/// The unit of the times in `/proc`.
+const TICK: Duration = Duration::from_millis(10);
+
+pub(super) struct Ended {
+    pub(super) status: ExitStatus,
+    /// Of the process and of the children that it waited for; zero without `/proc`.
+    pub(super) cpu: Duration,
+}
+
+/// The processor time in the `stat` file of a process, if that has ended.
+fn final_cpu(stat: &str) -> Option<Duration> {
+    // The command's name may have spaces and brackets.
+    let mut fields = stat.rsplit_once(") ")?.1.split(' ');
+    fields.next().filter(|state| *state == "Z")?;
+    let ticks = fields
+        .skip(10)
+        .take(4)
+        .filter_map(|it| it.parse::<u32>().ok());
+    Some(TICK * ticks.sum::<u32>())
+}
 
 /// Runs to the end.
-pub(super) fn run(mut command: Command, log: &Path, place: &str) -> anyhow::Result<ExitStatus> {
+pub(super) fn run(mut command: Command, log: &Path, place: &str) -> anyhow::Result<Ended> {
     let output = File::create(log).with_context(|| format!("cannot write {}", log.display()))?;
     let mut child = command
         .stdin(Stdio::null())
@@ -26,8 +46,12 @@ pub(super) fn run(mut command: Command, log: &Path, place: &str) -> anyhow::Resu
     let started = Instant::now();
     let mut next_sign = SIGN_OF_LIFE;
     loop {
-        if let Some(status) = child.try_wait()? {
-            return Ok(status);
+        // The file goes once the process is waited for.
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id()));
+        if let Some(cpu) = stat.map_or(Some(Duration::ZERO), |stat| final_cpu(&stat))
+            && let Some(status) = child.try_wait()?
+        {
+            return Ok(Ended { status, cpu });
         }
         if started.elapsed() >= next_sign {
             next_sign += SIGN_OF_LIFE;
@@ -60,4 +84,16 @@ pub(super) fn tail(log: &Path, lines: usize) -> Vec<String> {
         .skip(from)
         .map(|line| (*line).to_owned())
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_processor_time_of_an_ended_process_includes_its_children() {
+        let stat = "7 (a) b) Z 1 7 7 0 -1 4227084 90 91 92 93 1 20 300 4000 20 0 1";
+        assert_eq!(final_cpu(stat), Some(Duration::from_millis(43_210)));
+        assert_eq!(final_cpu(&stat.replace('Z', "S")), None);
+    }
 }

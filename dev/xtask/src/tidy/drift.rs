@@ -3,16 +3,16 @@
 //! **Invariant:** compares, never writes; the finding has the command that writes.
 
 use super::Finding;
+use crate::generate::COMMAND;
 use crate::{bench, charts, workspace};
 use anyhow::Context as _;
 use std::path::{Path, PathBuf};
 
 const CRDS: &str = "crds";
-const GENERATE: &str = "cargo run -- crd";
 
 /// Compares the files that are generated from `crds/` and from the charts' values.
 pub(super) fn charts() -> anyhow::Result<Vec<Finding>> {
-    let problem = format!("is out of date: run `{}`", charts::GENERATE);
+    let problem = format!("is out of date: run `{COMMAND}`");
     let stale = charts::stale()?.into_iter();
     Ok(stale
         .map(|path| Finding::new(&path, 0, problem.clone()))
@@ -21,10 +21,10 @@ pub(super) fn charts() -> anyhow::Result<Vec<Finding>> {
 
 /// Compares the tables and charts that are generated from the results of the benchmarks.
 pub(super) fn figures() -> anyhow::Result<Vec<Finding>> {
-    let problem = "does not match the benchmarks' results: run `cargo xtask bench --render`";
+    let problem = format!("does not match the benchmarks' results: run `{COMMAND}`");
     let stale = bench::stale()?.into_iter();
     Ok(stale
-        .map(|(path, _)| Finding::new(Path::new(path), 0, problem))
+        .map(|(path, _)| Finding::new(Path::new(path), 0, &problem))
         .collect())
 }
 
@@ -36,7 +36,7 @@ pub(super) fn check() -> anyhow::Result<Vec<Finding>> {
     if committed == output.as_bytes() {
         return Ok(Vec::new());
     }
-    let problem = format!("does not match the API types: run `{GENERATE} --dir {CRDS}`");
+    let problem = format!("does not match the API types: run `{COMMAND}`");
     Ok(vec![Finding::new(Path::new(CRDS), 0, problem)])
 }
 

@@ -4,11 +4,8 @@
 //! in [`SAME_LAYER`]; the pure layers know neither files, sockets, threads nor clocks.
 
 use super::Finding;
-use crate::workspace;
-use anyhow::Context as _;
-use serde::Deserialize;
+use crate::workspace::{self, Dependency, Package};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// Layer of each crate: 0 values, 1 pure, 2 adapters, 3 shells, 4 the one binary.
 const LAYERS: &[(&str, u8)] = &[
@@ -104,42 +101,6 @@ const IMPURE: &[&str] = &[
     "hyper",
     "axum",
 ];
-
-/// A crate of the workspace.
-#[derive(Debug, Deserialize)]
-pub(super) struct Package {
-    name: String,
-    manifest_path: PathBuf,
-    dependencies: Vec<Dependency>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Dependency {
-    name: String,
-    kind: Option<String>,
-    path: Option<PathBuf>,
-}
-
-#[derive(Deserialize)]
-struct Metadata {
-    packages: Vec<Package>,
-}
-
-/// Every crate of the workspace.
-pub(super) fn packages() -> anyhow::Result<Vec<Package>> {
-    let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--format-version", "1", "--no-deps"])
-        .current_dir(workspace::root())
-        .output()
-        .context("cannot start cargo")?;
-    anyhow::ensure!(
-        output.status.success(),
-        "cargo metadata: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    let metadata: Metadata = serde_json::from_slice(&output.stdout)?;
-    Ok(metadata.packages)
-}
 
 /// Findings about edges.
 pub(super) fn check(packages: &[Package]) -> Vec<Finding> {

@@ -52,7 +52,7 @@ impl fmt::Display for Finding {
 
 /// Runs every rule; `Ok(false)` if one found something.
 pub(crate) fn run() -> anyhow::Result<bool> {
-    let packages = layers::packages()?;
+    let packages = workspace::packages()?;
     let mut findings = layers::check(&packages);
     let mut imports = cycles::ROOTS.map(cycles::Imports::under);
     let files = workspace::files()?;

@@ -115,27 +115,10 @@ impl Promise {
         }
     }
 
-    /// Whether one of these words, which are separated by `|`, selects it. The name of a test selects only that
-    /// test; other words select every test with them in its title.
-    pub(super) fn is_meant_by(&self, words: &str) -> bool {
-        let words = words.split('|').map(str::trim);
-        words.filter(|word| !word.is_empty()).any(|word| {
-            if all().any(|test| test.name == word) {
-                self.name == word
-            } else {
-                self.title().contains(word)
-            }
-        })
-    }
-
     /// Its name and sentence.
     pub(super) fn title(&self) -> String {
         format!("[{}] {}", self.name, self.sentence)
     }
-}
-
-fn all() -> impl Iterator<Item = &'static Promise> {
-    [FIRST, EARLY, TOGETHER, LATE, SOAKS].into_iter().flatten()
 }
 
 /// In every run: the others stand on them.
@@ -511,31 +494,5 @@ const fn on(
         name,
         sentence,
         check: Check::On(stage, check),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn selected(words: &str) -> Vec<&'static str> {
-        let tests = all().filter(|test| test.is_meant_by(words));
-        tests.map(|test| test.name).collect()
-    }
-
-    #[test]
-    fn every_name_selects_exactly_one_test() {
-        for test in all() {
-            assert_eq!(selected(test.name), [test.name]);
-        }
-    }
-
-    #[test]
-    fn other_words_select_by_title() {
-        assert_eq!(
-            selected(" readme | image that is missing"),
-            ["readme", "roll-missing-image"]
-        );
-        assert!(selected("|").is_empty());
     }
 }

@@ -1,10 +1,13 @@
 //! The binaries of the earlier commits that clusters are upgraded from and costs are compared with.
 //!
-//! **Invariant:** each is built from this repository's history, in a folder of its own, once.
+//! **Invariant:** each is built from this repository's history, in a folder of its own, once. A dev build
+//! takes the dependencies that the workspace has compiled, and never the workspace's own crates.
 
 use crate::cluster::project_root;
+use crate::suite::Case;
 use anyhow::Context as _;
-use std::path::PathBuf;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The commit of format version 1.
@@ -48,6 +51,12 @@ pub fn delivery_baseline_binary() -> anyhow::Result<PathBuf> {
     binary(RELEASE_0_4, Profile::Release)
 }
 
+/// Builds the release from which CI upgrades, so that its test need not wait for the compiler.
+pub(in crate::suite) fn prepare_last_release() -> anyhow::Result<Vec<Case>> {
+    binary(RELEASE_0_4, Profile::Debug)?;
+    Ok(vec![Case::of("release 0.4.0 is built", Ok(String::new()))])
+}
+
 /// A build of `commit`, unless `E2E_EARLIER_BIN` (format 1), `E2E_FORMAT_<N>_BIN` or `E2E_RELEASE_0_<N>_BIN` names
 /// a ready one.
 pub(in crate::suite) fn binary(commit: &str, profile: Profile) -> anyhow::Result<PathBuf> {
@@ -68,9 +77,9 @@ pub(in crate::suite) fn binary(commit: &str, profile: Profile) -> anyhow::Result
         );
         return Ok(path);
     }
-    let (name, output) = match profile {
-        Profile::Debug => ("dev", "debug"),
-        Profile::Release => ("release", "release"),
+    let output = match profile {
+        Profile::Debug => "debug",
+        Profile::Release => "release",
     };
     let target = std::env::var_os("CARGO_TARGET_DIR")
         .map_or_else(|| project_root().join("target"), PathBuf::from);
@@ -94,15 +103,32 @@ pub(in crate::suite) fn binary(commit: &str, profile: Profile) -> anyhow::Result
     let mut cargo = Command::new("cargo");
     cargo.current_dir(&source);
     cargo.env("CARGO_TARGET_DIR", folder.join("target"));
-    run(cargo.args([
-        "build",
-        "--locked",
-        "--package",
-        "rocketmq",
-        "--profile",
-        name,
-    ]))?;
+    cargo
+        .args(["build", "--locked"])
+        .env("CARGO_INCREMENTAL", "0");
+    match profile {
+        Profile::Debug => share_dependencies(&mut cargo, &std::path::absolute(target)?, &folder)?,
+        Profile::Release => {
+            cargo.args(["--package=rocketmq", "--release"]);
+        }
+    }
+    run(&mut cargo)?;
     Ok(binary)
+}
+
+/// Puts the intermediate files into the workspace's `target`, where most dependencies are compiled already.
+fn share_dependencies(cargo: &mut Command, target: &Path, folder: &Path) -> anyhow::Result<()> {
+    // Cargo would take two commits' crates of one version for the same. It hashes the path of this wrapper into the
+    // names of their files, and not into those of the dependencies.
+    let wrapper = folder.join("rustc-wrapper");
+    std::fs::write(&wrapper, "#!/bin/sh\nexec \"$@\"\n")?;
+    std::fs::set_permissions(&wrapper, std::fs::Permissions::from_mode(0o755))?;
+    cargo
+        .env("RUSTC_WORKSPACE_WRAPPER", wrapper)
+        .env("CARGO_BUILD_BUILD_DIR", target);
+    // Without `--package`, the dependencies get the features of `dev/features`.
+    cargo.arg("--bin=rocketmq");
+    Ok(())
 }
 
 fn run(command: &mut Command) -> anyhow::Result<()> {

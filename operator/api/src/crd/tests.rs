@@ -66,7 +66,7 @@ fn the_committed_definitions_are_those_the_types_give() {
         assert_eq!(name, committed_name);
         assert!(
             text == committed,
-            "crds/{name} is stale: run `rocketmq crd --dir crds`"
+            "crds/{name} is stale: run `cargo xtask generate`"
         );
     }
     let texts: Vec<&str> = COMMITTED.iter().map(|(_, text)| *text).collect();

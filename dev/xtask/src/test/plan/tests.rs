@@ -1,0 +1,210 @@
+//! What each command line selects, from a few made-up tests.
+
+use super::*;
+
+fn list(row: &Row) -> Option<Vec<Test>> {
+    let names: &[&str] = match row.name {
+        "rust" | "rust-thorough" => &["rmq-net::tls::a_master_hangs_up", "rmq-types::names::a_dot"],
+        "stalls" => &[
+            "production: a master whose volume hangs is replaced",
+            "pair: a slow replica",
+        ],
+        "large" => &["plain"],
+        _ => return None,
+    };
+    let test = |name: &&str| Test {
+        name: (*name).to_owned(),
+        own_name: (*name).to_owned(),
+    };
+    Some(names.iter().map(test).collect())
+}
+
+fn plan(words: &[&str]) -> anyhow::Result<Vec<Step>> {
+    let options = Options::parse(words, &["rmq-net", "rmq-types"])?;
+    Planner::new(&options, None, &mut |row, _| Ok(list(row))).plan(false)
+}
+
+fn rows(words: &[&str]) -> Vec<&'static str> {
+    plan(words)
+        .unwrap()
+        .iter()
+        .map(|step| step.row.name)
+        .collect()
+}
+
+fn names(words: &[&str]) -> Vec<String> {
+    plan(words).unwrap().iter().flat_map(Step::names).collect()
+}
+
+fn error(words: &[&str]) -> String {
+    plan(words).unwrap_err().to_string()
+}
+
+#[test]
+fn the_plain_command_runs_the_rust_tests_a_failover_and_the_java_clients() {
+    let usual = [
+        "build-binaries",
+        "build-tests",
+        "doc",
+        "failover",
+        "java",
+        "java-grpc",
+        "rust",
+    ];
+    assert_eq!(rows(&[]), usual);
+}
+
+#[test]
+fn whole_suites_are_chosen_without_a_build_to_list_them() {
+    for words in [
+        &[][..],
+        &["--depth=ci", "--skip=tidy::"],
+        &["stalls::"],
+        &["--label=faults"],
+    ] {
+        let options = Options::parse(words, &[]).unwrap();
+        let mut refuse = |row: &Row, _: &[String]| anyhow::bail!("{} was listed", row.name);
+        Planner::new(&options, None, &mut refuse)
+            .plan(false)
+            .unwrap();
+    }
+}
+
+#[test]
+fn a_text_finds_tests_of_every_kind_but_no_repeat_of_them() {
+    let found = [
+        "rust::rmq-net::tls::a_master_hangs_up",
+        "stalls::production: a master whose volume hangs is replaced",
+    ];
+    assert_eq!(names(&["hangs"]), found);
+    assert_eq!(names(&["hangs", "--label=faults"]), found[1..]);
+    assert_eq!(names(&["hangs", "--depth=usual"]), found[..1]);
+    assert_eq!(names(&["hangs", "--skip=volume"]), found[..1]);
+}
+
+#[test]
+fn the_name_of_a_crate_builds_only_that_crate() {
+    let steps = plan(&["rmq-types::dot"]).unwrap();
+    let [
+        Step {
+            tests: Tests::Listed { packages, tests },
+            ..
+        },
+    ] = &steps[..]
+    else {
+        unreachable!("{steps:?}");
+    };
+    assert_eq!(packages, &["rmq-types"]);
+    assert_eq!(tests.len(), 1);
+}
+
+#[test]
+fn a_suite_in_another_language_gets_the_pattern_and_its_namesakes_do_not() {
+    assert_eq!(
+        names(&["java::TagsTest", "go::"]),
+        ["java::TagsTest", "go::all"]
+    );
+    assert!(error(&["--skip=java::TagsTest"]).contains("--skip java::"));
+}
+
+#[test]
+fn a_weekly_suite_runs_by_its_name_or_depth_only() {
+    assert_eq!(names(&["large::plain"]), ["large::plain"]);
+    assert!(!rows(&["--depth=full"]).contains(&"large"));
+    assert!(rows(&["--depth=weekly", "--label=soak"]).contains(&"large"));
+    assert!(error(&["--label=soak"]).contains("--suites"));
+}
+
+#[test]
+fn a_filter_that_matches_nothing_is_an_error_even_beside_one_that_matches() {
+    assert!(error(&["hangs", "slow replika"]).contains("`stalls::pair: a slow replica`"));
+    assert!(error(&["stals::"]).contains("`stalls::`"));
+    assert!(error(&["--skip=no such test"]).contains("matches no test"));
+    assert!(error(&["stalls::", "--depth=usual"]).contains("leave out stalls"));
+}
+
+#[test]
+fn ci_begins_with_the_lints_and_runs_samples_whose_tests_may_not_skip_themselves() {
+    let steps = plan(&["--depth=ci"]).unwrap();
+    assert_eq!(steps[0].row.name, "clippy");
+    let samples = steps.iter().filter(|step| !step.may_skip);
+    let samples: Vec<_> = samples.map(|step| step.row.name).collect();
+    assert_eq!(
+        samples,
+        ["durability", "kill", "stalls", "upgrade", "kubernetes"]
+    );
+    assert_eq!(names(&["--depth=ci", "--list", "stalls::"]).len(), 1);
+    assert!(
+        plan(&["--depth=full"])
+            .unwrap()
+            .iter()
+            .all(|step| step.may_skip)
+    );
+}
+
+#[test]
+fn kubernetes_runs_the_dev_build_unless_the_production_image_is_asked_for() {
+    let has_dev_image = |words| {
+        let step = plan(words).unwrap().pop().unwrap();
+        step.variables.iter().any(|(name, _)| *name == DEV_IMAGE.0)
+    };
+    assert!(has_dev_image(&["kubernetes::"]));
+    assert!(!has_dev_image(&["kubernetes::", "--production-image"]));
+}
+
+#[test]
+fn each_part_of_release_0_4_selects_at_least_what_it_did() {
+    let grpc = "java-grpc python-grpc node-grpc go-grpc rust-grpc";
+    let more = "lifecycle charts go mqadmin security differential-sample";
+    let rest = "rust-thorough benchmark-harness simulation lite archive retention migrate durability failover-network \
+        failover-java upgrade archive-others retention-others lifecycle-others lite-others order stuck outages \
+        migrate-others differential differential-grpc console kill unnoticed lite-limits swap swap-light swap-timers \
+        swap-transactions portable first-run manual java-binary admin-java sql python-grpc node-grpc go-grpc rust-grpc \
+        quotas security-others laptop stalls kubernetes kubernetes-ipv6 release image";
+    let mut parts = vec![
+        ("ci", format!("clippy {more} kubernetes")),
+        ("rest", rest.to_owned()),
+        (
+            "all",
+            format!("rust doc failover java java-grpc {more} {rest}"),
+        ),
+        (
+            "clients",
+            format!("java java-binary mqadmin admin-java go {grpc} swap first-run"),
+        ),
+    ];
+    let others = [
+        ("grpc", grpc),
+        ("unit", "rust doc"),
+        ("java", "java java-binary sql"),
+        ("differential", "differential differential-grpc"),
+        ("security", "security security-others"),
+        ("laptop", "laptop manual"),
+        ("swap", "swap swap-light swap-timers swap-transactions"),
+        ("failover", "failover failover-network failover-java"),
+        ("archive", "archive archive-others"),
+        ("retention", "retention retention-others"),
+        ("lifecycle", "lifecycle lifecycle-others"),
+        ("lite", "lite lite-others lite-limits swap-light"),
+        ("migrate", "migrate migrate-others"),
+        ("arm64", "build-arm64 arm64"),
+        ("kubernetes", "build-image charts kubernetes"),
+        ("kubernetes-soak", "build-image kubernetes-soak"),
+    ];
+    let single = "mqadmin admin-java go manual first-run console portable kill unnoticed durability stalls large \
+        upgrade quotas stuck outages order simulation release charts";
+    let single = single.split_whitespace().map(|name| (name, name));
+    parts.extend(
+        single
+            .chain(others)
+            .map(|(part, suites)| (part, suites.to_owned())),
+    );
+    for (part, suites) in parts {
+        let steps = plan(&["--only", part]).unwrap();
+        for suite in suites.split_whitespace() {
+            let is_there = |step: &Step| step.row.name == suite && (step.may_skip || part == "ci");
+            assert!(steps.iter().any(is_there), "--only {part} lacks {suite}");
+        }
+    }
+    assert_eq!(rows(&["--full"]), rows(&["--only", "all"]));
+}

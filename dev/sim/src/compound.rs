@@ -3,19 +3,19 @@
 //! **Invariant:** the opening hits a healthy group, so the checker demands that producers and consumers go on.
 
 use rmq_controller_fsm::AckPolicy;
+use rmq_testing::Chance;
 
 use crate::{
     Fault, Partial, Setup,
     Target::{Master, Replica},
     faults::{self, broker, millis},
     impair::{self, CALM_MILLIS, KEEPS_UP_MILLIS, LIVENESS_MILLIS, PATIENT_LAG_MILLIS},
-    rng::Rng,
 };
 
 /// By this time, the controllers have named a slow replica to its master.
 const NAMED_MILLIS: u64 = 40_000;
 
-pub(crate) fn setup(rng: &mut Rng, ack: AckPolicy) -> Setup {
+pub(crate) fn setup(rng: &mut Chance, ack: AckPolicy) -> Setup {
     let members = [2, 3, 5, 5][rng.between(0, 3) as usize];
     let majority = members / 2 + 1;
     let ack = match ack {
@@ -31,7 +31,7 @@ pub(crate) fn setup(rng: &mut Rng, ack: AckPolicy) -> Setup {
     }
 }
 
-pub(crate) fn faults(rng: &mut Rng, setup: Setup) -> Vec<(u64, Fault)> {
+pub(crate) fn faults(rng: &mut Chance, setup: Setup) -> Vec<(u64, Fault)> {
     let mut faults = opening(rng, setup);
     let last = faults.last().map_or(0, |(at, _)| *at);
     let mended_at = last + rng.between(LIVENESS_MILLIS + 1000, 2 * LIVENESS_MILLIS);
@@ -50,7 +50,7 @@ pub(crate) fn faults(rng: &mut Rng, setup: Setup) -> Vec<(u64, Fault)> {
     faults
 }
 
-fn opening(rng: &mut Rng, setup: Setup) -> Vec<(u64, Fault)> {
+fn opening(rng: &mut Chance, setup: Setup) -> Vec<(u64, Fault)> {
     if setup.members == 5 && rng.one_in(2) {
         let split = Fault::Impair(broker(rng, setup), Partial::Split);
         return vec![(CALM_MILLIS, split)];
@@ -75,7 +75,7 @@ fn opening(rng: &mut Rng, setup: Setup) -> Vec<(u64, Fault)> {
     ]
 }
 
-fn recurring_or_split(rng: &mut Rng, setup: Setup) -> Fault {
+fn recurring_or_split(rng: &mut Chance, setup: Setup) -> Fault {
     let partial = match rng.between(0, 2) {
         0 => Partial::Pauses(rng.between(500, 4000)),
         1 => Partial::Spikes(rng.between(500, 4500)),

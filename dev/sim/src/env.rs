@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** events happen in order of their time and then of their making.
 
+use rmq_testing::Chance;
 use std::{cmp::Reverse, collections::BinaryHeap, fmt};
 
 use rmq_types::{BrokerName, ClusterName, Moment, Timestamp};
@@ -12,7 +13,6 @@ use crate::{
     impair::Condition,
     message::Event,
     net::{CONTROLLERS, NODES, Net, Node},
-    rng::Rng,
     timers::TimerWorld,
     transactions::TransactionWorld,
 };
@@ -28,7 +28,7 @@ pub(crate) struct Delivery {
 #[derive(Debug)]
 pub(crate) struct Env {
     pub(crate) now: u64,
-    pub(crate) rng: Rng,
+    pub(crate) rng: Chance,
     pub(crate) net: Net,
     pub(crate) setup: Setup,
     pub(crate) bug: Option<Bug>,
@@ -61,7 +61,7 @@ pub(crate) struct Env {
 
 impl Env {
     pub(crate) fn new(plan: &Plan) -> Self {
-        let mut rng = Rng::new(plan.seed);
+        let mut rng = Chance::spread(plan.seed);
         let net = Net::new(&mut rng);
         let mut clocks = [0; NODES];
         clocks[..CONTROLLERS + plan.setup.hosts()].fill_with(|| rng.between(0, 1_000_000));

@@ -2,7 +2,8 @@
 //!
 //! **Invariant:** a seed draws only some kinds of faults, so that rare combinations of them meet often.
 
-use crate::{Partial, Setup, rng::Rng};
+use crate::{Partial, Setup};
+use rmq_testing::Chance;
 
 /// Faults of a seed begin before this time, in milliseconds.
 const SEEDED_MILLIS: u64 = 90_000;
@@ -127,7 +128,7 @@ pub enum Fault {
 }
 
 /// Faults for one run.
-pub(crate) fn seeded(rng: &mut Rng, setup: Setup) -> Vec<(u64, Fault)> {
+pub(crate) fn seeded(rng: &mut Chance, setup: Setup) -> Vec<(u64, Fault)> {
     let mut kinds: Vec<u64> = (0..KINDS).filter(|_| rng.one_in(3)).collect();
     kinds.push(rng.between(0, KINDS - 1));
     let mut faults = Vec::new();
@@ -162,12 +163,12 @@ pub(crate) fn seeded(rng: &mut Rng, setup: Setup) -> Vec<(u64, Fault)> {
 }
 
 /// Up to `most`, and often much less.
-pub(crate) fn millis(rng: &mut Rng, most: u64) -> u64 {
+pub(crate) fn millis(rng: &mut Chance, most: u64) -> u64 {
     let most = if rng.one_in(3) { most / 16 } else { most };
     rng.between(0, most)
 }
 
-pub(crate) fn broker(rng: &mut Rng, setup: Setup) -> Target {
+pub(crate) fn broker(rng: &mut Chance, setup: Setup) -> Target {
     let hosts = setup.hosts() as u64;
     match rng.between(0, 4) {
         0 | 1 => Target::Master,
@@ -176,7 +177,7 @@ pub(crate) fn broker(rng: &mut Rng, setup: Setup) -> Target {
     }
 }
 
-fn anyone(rng: &mut Rng, setup: Setup) -> Target {
+fn anyone(rng: &mut Chance, setup: Setup) -> Target {
     if rng.one_in(2) {
         Target::Controller(rng.between(0, 2) as usize)
     } else {
@@ -185,7 +186,7 @@ fn anyone(rng: &mut Rng, setup: Setup) -> Target {
 }
 
 /// Lets the group recover, then adds faults that must not disturb it. Returns when they are over.
-fn harmless(rng: &mut Rng, setup: Setup, mut at: u64, faults: &mut Vec<(u64, Fault)>) -> u64 {
+fn harmless(rng: &mut Chance, setup: Setup, mut at: u64, faults: &mut Vec<(u64, Fault)>) -> u64 {
     faults.push((at, Fault::MendAll));
     at += 10_000;
     for _ in 0..rng.between(1, 4) {
@@ -207,7 +208,7 @@ const RESTORE_MILLIS: u64 = 5000;
 
 /// Adds a fault of this kind; returns the time of its last step.
 fn draw(
-    rng: &mut Rng,
+    rng: &mut Chance,
     setup: Setup,
     kind: u64,
     mut at: u64,

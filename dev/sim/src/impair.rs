@@ -6,10 +6,10 @@ use crate::{
     Fault, Setup, Violation,
     faults::{broker, millis},
     net::{CONTROLLERS, NODES, Node},
-    rng::Rng,
     world::World,
 };
 use rmq_controller_fsm::AckPolicy;
+use rmq_testing::Chance;
 
 /// Sends succeed again, and consumers get new messages, within this time.
 pub(crate) const LIVENESS_MILLIS: u64 = 15_000;
@@ -87,7 +87,7 @@ impl Condition {
     }
 }
 
-pub(crate) fn draw(rng: &mut Rng, setup: Setup) -> Fault {
+pub(crate) fn draw(rng: &mut Chance, setup: Setup) -> Fault {
     let partial = match rng.between(0, 7) {
         0 | 1 => Partial::HungVolume,
         2 | 3 => Partial::SlowVolume(rng.between(100, 5000)),
@@ -99,7 +99,7 @@ pub(crate) fn draw(rng: &mut Rng, setup: Setup) -> Fault {
 }
 
 /// One partial fault by itself, and then more of them among the `others`.
-pub(crate) fn mix(rng: &mut Rng, setup: Setup, others: Vec<(u64, Fault)>) -> Vec<(u64, Fault)> {
+pub(crate) fn mix(rng: &mut Chance, setup: Setup, others: Vec<(u64, Fault)>) -> Vec<(u64, Fault)> {
     let mended_at = CALM_MILLIS + rng.between(LIVENESS_MILLIS, 4 * LIVENESS_MILLIS);
     let mut faults = vec![(CALM_MILLIS, draw(rng, setup)), (mended_at, Fault::MendAll)];
     for (at, fault) in others {

@@ -24,7 +24,6 @@ mod inject;
 mod message;
 mod net;
 mod quorum;
-mod rng;
 mod room;
 mod runbook;
 mod tables;
@@ -39,6 +38,7 @@ pub use faults::{Fault, Part, Target};
 pub use impair::Partial;
 use rmq_controller_fsm::AckPolicy;
 pub use rmq_replica::RoleFault;
+use rmq_testing::Chance;
 
 /// Far below the default, so that short faults change the set.
 const LAG_MILLIS: u64 = 2500;
@@ -107,7 +107,7 @@ impl Plan {
     /// Setup and faults from the seed.
     #[must_use]
     pub fn seeded(seed: u64, ack: AckPolicy) -> Self {
-        let mut rng = rng::Rng::new(!seed);
+        let mut rng = Chance::spread(!seed);
         let setup = Setup {
             members: rng.between(2, 3) as usize,
             ack,
@@ -123,7 +123,7 @@ impl Plan {
     #[must_use]
     pub fn with_partial_faults(seed: u64, ack: AckPolicy) -> Self {
         let plan = Self::seeded(seed, ack);
-        let mut rng = rng::Rng::new(seed.rotate_left(32));
+        let mut rng = Chance::spread(seed.rotate_left(32));
         Self {
             faults: impair::mix(&mut rng, plan.setup, plan.faults),
             ..plan
@@ -134,7 +134,7 @@ impl Plan {
     /// all other faults. A quorum is the majority of the group.
     #[must_use]
     pub fn with_compound_faults(seed: u64, ack: AckPolicy) -> Self {
-        let mut rng = rng::Rng::new(seed.rotate_left(16) ^ u64::MAX);
+        let mut rng = Chance::spread(seed.rotate_left(16) ^ u64::MAX);
         let setup = compound::setup(&mut rng, ack);
         Self::scripted(seed, setup, compound::faults(&mut rng, setup))
     }

@@ -3,7 +3,7 @@
 //! **Invariant:** a message between nodes that are cut off from each other is lost; any other arrives
 //! after a few milliseconds, now and then much later. Order is the sender's business.
 
-use crate::rng::Rng;
+use rmq_testing::Chance;
 
 /// A host: the controllers come first, then the brokers.
 pub(crate) type Node = usize;
@@ -27,7 +27,7 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    pub(crate) fn new(rng: &mut Rng) -> Self {
+    pub(crate) fn new(rng: &mut Chance) -> Self {
         Self {
             cut: Default::default(),
             usual_delay_max: if rng.one_in(2) { 4 } else { 30 },
@@ -35,7 +35,7 @@ impl Net {
     }
 
     /// The delay of a message, or nothing if it is lost.
-    pub(crate) fn delay(&self, from: Node, to: Node, rng: &mut Rng) -> Option<u64> {
+    pub(crate) fn delay(&self, from: Node, to: Node, rng: &mut Chance) -> Option<u64> {
         if self.cut[from][to] {
             return None;
         }

@@ -5,11 +5,12 @@
 //! committed when a majority has it and it is of the leader's term or before such an entry. Term,
 //! vote and log survive the end of the process.
 
+use rmq_testing::Chance;
 use std::rc::Rc;
 
 use rmq_controller_fsm::Command;
 
-use crate::{net::CONTROLLERS, rng::Rng};
+use crate::net::CONTROLLERS;
 
 const MAJORITY: usize = CONTROLLERS / 2 + 1;
 const SEND_EVERY: u64 = 300;
@@ -120,7 +121,7 @@ impl Quorum {
         }
     }
 
-    pub(crate) fn restarted(&mut self, now: u64, rng: &mut Rng) {
+    pub(crate) fn restarted(&mut self, now: u64, rng: &mut Chance) {
         self.role = Role::Follower;
         self.deadline = now + rng.between(700, 1400);
     }
@@ -168,7 +169,7 @@ impl Quorum {
     }
 
     /// What is due: messages to all others.
-    pub(crate) fn tick(&mut self, now: u64, rng: &mut Rng) -> Option<QuorumMessage> {
+    pub(crate) fn tick(&mut self, now: u64, rng: &mut Chance) -> Option<QuorumMessage> {
         if self.leads() {
             if now < self.send_at {
                 return None;
@@ -200,7 +201,7 @@ impl Quorum {
         now: u64,
         from: usize,
         message: QuorumMessage,
-        rng: &mut Rng,
+        rng: &mut Chance,
     ) -> Option<QuorumMessage> {
         match message {
             QuorumMessage::AskVote { term, last } => {

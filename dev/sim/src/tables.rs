@@ -2,7 +2,8 @@
 //!
 //! **Invariant:** the rows are what the first `applied` records of the log make of empty tables.
 
-use crate::{rng::Rng, volume::Entry};
+use crate::volume::Entry;
+use rmq_testing::Chance;
 
 const KEYS: usize = 4;
 
@@ -16,7 +17,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    pub(crate) fn random(rng: &mut Rng) -> Self {
+    pub(crate) fn random(rng: &mut Chance) -> Self {
         let key = rng.between(0, KEYS as u64 - 1) as u8;
         match rng.between(0, 31) {
             0 => Self::Topic(key),

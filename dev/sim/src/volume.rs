@@ -3,6 +3,7 @@
 //! **Invariant:** what was flushed survives a power cut; what was only written survives the end of a
 //! process, and any prefix of it survives a power cut.
 
+use rmq_testing::Chance;
 use std::collections::BTreeMap;
 
 use rmq_replica::{EpochStart, Epochs, Record};
@@ -13,7 +14,6 @@ use rmq_types::{
 
 use crate::{
     faults::Part,
-    rng::Rng,
     tables::{Kind, Tables},
 };
 
@@ -83,9 +83,9 @@ pub(crate) struct Volume {
 
 impl Volume {
     /// A volume of a group with the same name in another cluster.
-    pub(crate) fn foreign(rng: &mut Rng) -> Self {
+    pub(crate) fn foreign(rng: &mut Chance) -> Self {
         let mut volume = Self::default();
-        let first = FOREIGN_IDS + (rng.next() >> 30);
+        let first = FOREIGN_IDS + (rng.number() >> 30);
         let records = rng.between(1, 800);
         for id in first..first + records {
             volume.write(id, Kind::Message);
@@ -102,8 +102,8 @@ impl Volume {
         let members: BTreeMap<_, _> = (1..=3).map(|id| (BrokerId::new(id), address(id))).collect();
         volume.id = Some(id);
         volume.membership = Some(Record {
-            volume: VolumeId(rng.next()),
-            history: Some(HistoryId(rng.next())),
+            volume: VolumeId(rng.number()),
+            history: Some(HistoryId(rng.number())),
             fenced: MasterEpoch::new(epochs as i32 - 1),
             discard: Discard::default(),
             address: address(id.get()),
@@ -190,14 +190,14 @@ impl Volume {
         self.in_use = true;
     }
 
-    pub(crate) fn lose_power(&mut self, rng: &mut Rng, sync_flush: bool) {
+    pub(crate) fn lose_power(&mut self, rng: &mut Chance, sync_flush: bool) {
         let kept = rng.between(self.flushed as u64, self.log.len() as u64);
         self.log.truncate(kept as usize);
         self.flushed = self.log.len();
         self.lacking |= self.in_use && !sync_flush;
     }
 
-    pub(crate) fn delete(&mut self, part: Part, rng: &mut Rng) {
+    pub(crate) fn delete(&mut self, part: Part, rng: &mut Chance) {
         match part {
             Part::Log => self.log.clear(),
             Part::LogTail => {
@@ -225,7 +225,7 @@ impl Volume {
     }
 
     /// Damages a record that is on the disk, more often a recent one.
-    pub(crate) fn flip_bit(&mut self, rng: &mut Rng) {
+    pub(crate) fn flip_bit(&mut self, rng: &mut Chance) {
         let Some(last) = (self.flushed as u64).checked_sub(1) else {
             return;
         };

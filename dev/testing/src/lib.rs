@@ -1,8 +1,10 @@
 //! What the tests of all crates share.
 
+mod chance;
 mod variant;
 mod wait;
 
+pub use chance::Chance;
 pub use variant::{Flush, Variant};
 pub use wait::{Attempt, blocking, eventually, limit, patience, soon};
 

@@ -12,6 +12,7 @@ use std::{
 use bytes::Bytes;
 use rmq_protocol::message::{Record, body_crc};
 use rmq_protocol::retention::AgreedTime;
+use rmq_testing::Chance;
 
 use super::fixture::{HOUR, POLICY, done, place};
 use crate::*;
@@ -95,7 +96,7 @@ pub(super) struct Group<'a> {
     pub(super) queues: BTreeMap<(String, u32), Vec<Archived>>,
     pub(super) place: Place,
     pub(super) lineage: Lineage,
-    random: u64,
+    chance: Chance,
 }
 
 impl<'a> Group<'a> {
@@ -122,7 +123,7 @@ impl<'a> Group<'a> {
             queues: BTreeMap::new(),
             place: place("i"),
             lineage,
-            random: 1,
+            chance: Chance(1),
         }
     }
 
@@ -146,11 +147,7 @@ impl<'a> Group<'a> {
     pub(super) fn send(&mut self, topic: &str, id: u32, body_bytes: usize) {
         let mut body = vec![0; body_bytes];
         for byte in &mut body[..body_bytes / 2] {
-            self.random = self
-                .random
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
-            *byte = (self.random >> 56) as u8;
+            *byte = self.chance.number() as u8;
         }
         let (host, at) = ("127.0.0.1:1".parse().unwrap(), self.log.len());
         let queue = self.queues.entry((topic.into(), id)).or_default();

@@ -253,11 +253,10 @@ mod tests {
     #[test]
     fn it_behaves_like_an_ordinary_map() {
         let (map, mut model) = (NameMap::<_>::new(3), BTreeMap::new());
-        let mut seed = 1_u64;
+        let mut chance = rmq_testing::Chance(1);
         for step in 0..20_000 {
-            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let name = format!("é{}", (seed >> 33) % 500);
-            match seed >> 62 {
+            let name = format!("é{}", chance.below(500));
+            match chance.below(4) {
                 0 => assert_eq!(map.remove(&name), model.remove(&name)),
                 1 => assert_eq!(map.get(&name), model.get(&name).copied()),
                 _ => assert_eq!(map.insert(&name, step), model.insert(name, step)),

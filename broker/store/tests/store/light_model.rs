@@ -13,22 +13,11 @@ use std::{
 
 use crate::common::{light::*, *};
 use rmq_store::*;
+use rmq_testing::Chance;
 use rmq_types::CommitLogOffset;
 
 const SEGMENT: u64 = 8192;
 const QUEUES: u64 = 6;
-
-struct Chance(u64);
-
-impl Chance {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (self.0 >> 33) % bound
-    }
-}
 
 /// What a record did to one queue: it added a number, or deleted the queue.
 struct Event {

@@ -20,6 +20,7 @@ use std::{
 
 use crate::common::*;
 use rmq_store::*;
+use rmq_testing::Chance;
 use rmq_types::CommitLogOffset;
 
 const CUTS: u64 = 25;
@@ -113,19 +114,6 @@ impl FaultHook for Platter {
         ] {
             *kept.lock().unwrap() = std::mem::take(&mut *now.lock().unwrap());
         }
-    }
-}
-
-/// A stream of numbers that look random.
-struct Chance(u64);
-
-impl Chance {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (self.0 >> 33) % bound
     }
 }
 

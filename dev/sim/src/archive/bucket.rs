@@ -10,10 +10,10 @@ use std::{
 use bytes::Bytes;
 use rmq_archive::{MemoryStorage, Storage, StorageError, StorageFault};
 
-use crate::rng::Rng;
+use rmq_testing::Chance;
 
 pub(super) struct Conditions {
-    pub(super) rng: Rng,
+    pub(super) rng: Chance,
     pub(super) is_away: bool,
     /// Some requests fail, before or after they took effect.
     pub(super) is_flaky: bool,
@@ -35,7 +35,7 @@ pub(super) struct Bucket {
 impl Bucket {
     pub(super) fn new(seed: u64) -> Self {
         let conditions = Conditions {
-            rng: Rng::new(seed),
+            rng: Chance::spread(seed),
             is_away: false,
             is_flaky: false,
             authors: BTreeMap::new(),

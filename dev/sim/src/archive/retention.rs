@@ -15,7 +15,7 @@ use super::{
     tasks::POLICY,
     world::HOUR,
 };
-use crate::rng::Rng;
+use rmq_testing::Chance;
 
 const TOPICS: [&str; 2] = ["a", "b"];
 /// Small enough for a tree of several levels.
@@ -40,7 +40,7 @@ pub(super) struct Topics {
 }
 
 impl Topics {
-    pub(super) fn new(rng: &mut Rng, now: i64) -> Self {
+    pub(super) fn new(rng: &mut Chance, now: i64) -> Self {
         Self {
             millis: BTreeMap::from([("a", 4 * HOUR), ("b", HOUR)]),
             owed_from: BTreeMap::new(),
@@ -53,7 +53,7 @@ impl Topics {
     /// Now and then changes a retention or deletes a topic, and says so.
     pub(super) fn change(
         &mut self,
-        rng: &mut Rng,
+        rng: &mut Chance,
         master: &RefCell<Tenure>,
         now: i64,
     ) -> Option<String> {

@@ -82,7 +82,7 @@ impl Uploader {
     /// Ends only when it opens the archive and finds that it is deposed. An open writer never learns that.
     pub(super) async fn run(self) {
         loop {
-            let random = self.bucket.conditions().rng.next();
+            let random = self.bucket.conditions().rng.number();
             let opened = Writer::open_on(
                 &self.bucket,
                 place(),

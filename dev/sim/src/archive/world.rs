@@ -18,7 +18,7 @@ use super::{
     retention::{Audit, Topics, check_segments},
     tasks::{Common, POLICY, Restored, Uploader, download, place},
 };
-use crate::rng::Rng;
+use rmq_testing::Chance;
 
 pub(super) const HOUR: i64 = 3_600_000;
 const BEGIN: i64 = 500_000 * HOUR;
@@ -39,7 +39,7 @@ struct Planned {
 }
 
 pub(super) struct World {
-    rng: Rng,
+    rng: Chance,
     common: Rc<Common>,
     bucket: Bucket,
     is_single: bool,
@@ -63,14 +63,14 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(seed: u64, bug: Option<Bug>) -> Self {
-        let mut rng = Rng::new(seed);
+        let mut rng = Chance::spread(seed);
         let mut world = Self {
             common: Rc::new(Common {
                 now: BEGIN.into(),
                 bug,
                 ..Common::default()
             }),
-            bucket: Bucket::new(rng.next()),
+            bucket: Bucket::new(rng.number()),
             is_single: rng.one_in(3),
             may_damage: rng.one_in(4),
             empties_singles: false,
@@ -170,7 +170,7 @@ impl World {
             } else {
                 0
             };
-            tenure.append(topic, self.rng.next(), now - step_back as i64);
+            tenure.append(topic, self.rng.number(), now - step_back as i64);
         }
         let log = tenure.start..tenure.end();
         if tenure
@@ -206,7 +206,7 @@ impl World {
 
     fn inject(&mut self, now: i64) {
         let master = self.master();
-        let earlier = |rng: &mut Rng, most: u64| {
+        let earlier = |rng: &mut Chance, most: u64| {
             let tenure = master.borrow();
             tenure
                 .boundary(tenure.confirmed.saturating_sub(rng.between(0, most)))
@@ -264,7 +264,7 @@ impl World {
 
     fn damage(&mut self) {
         let mut objects = self.bucket.memory.objects();
-        let at = self.rng.next() as usize % objects.len().max(1);
+        let at = self.rng.number() as usize % objects.len().max(1);
         // Heads sort first, unless there is a compacted part.
         let Some(key) = objects
             .keys()
@@ -274,7 +274,7 @@ impl World {
             return;
         };
         let mut bytes = objects.remove(&key).unwrap_or_default().to_vec();
-        let at = self.rng.next() as usize % bytes.len().max(1);
+        let at = self.rng.number() as usize % bytes.len().max(1);
         match (self.rng.between(0, 2), bytes.get_mut(at)) {
             (0, Some(byte)) => *byte ^= 1 << self.rng.between(0, 7),
             (1, _) => bytes.truncate(at),
@@ -294,7 +294,7 @@ impl World {
 
     fn start_empty(&mut self) {
         self.tell("the group starts with empty volumes");
-        let history = self.rng.next();
+        let history = self.rng.number();
         self.elect(
             Tenure {
                 history,
@@ -313,7 +313,7 @@ impl World {
             return;
         }
         self.tell("the number of replicas changes");
-        (next.history, self.is_single) = (self.rng.next(), !self.is_single);
+        (next.history, self.is_single) = (self.rng.number(), !self.is_single);
         next.lineage.0.clear();
         if !self.is_single {
             // A group's first master gives the log that it found the epoch 0.
@@ -343,7 +343,7 @@ impl World {
     fn elect(&mut self, mut next: Tenure, epoch: u32) {
         self.master().borrow_mut().is_deposed = true;
         let (epoch, name) = if self.is_single {
-            (0, self.rng.next())
+            (0, self.rng.number())
         } else {
             (epoch, next.history)
         };
@@ -460,7 +460,7 @@ impl World {
         if !self.was_damaged && !self.promises.is_empty() {
             let promised = self
                 .promises
-                .swap_remove(self.rng.next() as usize % self.promises.len());
+                .swap_remove(self.rng.number() as usize % self.promises.len());
             let again = self.restore(&catalogue, promised.time)?;
             let log = |it: &Planned| {
                 self.tenures[it.source].borrow().log[..it.plan.end as usize].to_vec()

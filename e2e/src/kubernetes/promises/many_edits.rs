@@ -7,6 +7,7 @@ use super::super::Found;
 use super::super::cluster::KubeCluster;
 use super::super::operator;
 use super::replicas::{Group, SPEC};
+use rmq_testing::Chance;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -56,17 +57,18 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     let seconds = std::env::var("E2E_EDITS_SECONDS").ok();
     let seconds = seconds.and_then(|text| text.parse().ok());
     let limit = Duration::from_secs(seconds.unwrap_or(EDITED_SECONDS));
-    let mut dice = std::env::var("E2E_EDITS_SEED").map_or(Ok(SEED), |text| text.parse())?;
+    let seed = std::env::var("E2E_EDITS_SEED").map_or(Ok(SEED), |text| text.parse())?;
+    let mut chance = Chance(seed);
     let (mut taken, mut refused) = (0, 0);
     let started = Instant::now();
     while started.elapsed() < limit {
-        let edit = EDITS[usize::try_from(throw(&mut dice))? % EDITS.len()];
+        let edit = chance.pick(EDITS);
         match cluster.patch(&format!("{{\"spec\":{edit}}}")) {
             Ok(()) => taken += 1,
             Err(_) => refused += 1,
         }
         kube.progress.say(edit);
-        let pause = throw(&mut dice) % PAUSE_MILLIS;
+        let pause = chance.below(PAUSE_MILLIS);
         std::thread::park_timeout(Duration::from_millis(pause));
     }
     cluster.replace_spec(&spec)?;
@@ -94,12 +96,4 @@ fn operators(kube: &KubeCluster) -> anyhow::Result<Vec<(String, u64)>> {
     seen.sort();
     anyhow::ensure!(!seen.is_empty(), "no operator runs");
     Ok(seen)
-}
-
-/// A number that nobody foresees, and that the same start gives again.
-fn throw(dice: &mut u64) -> u64 {
-    *dice = dice
-        .wrapping_mul(6_364_136_223_846_793_005)
-        .wrapping_add(1_442_695_040_888_963_407);
-    *dice >> 33
 }

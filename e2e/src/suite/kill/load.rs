@@ -5,8 +5,9 @@
 //! the shared account before the task goes on.
 
 use super::ledger::Ledger;
-use super::message::{QUEUES, Queue, Random, TOPICS};
+use super::message::{QUEUES, Queue, TOPICS};
 use super::wire::{Sent, Wire};
+use rmq_testing::Chance;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -148,7 +149,7 @@ impl Load {
                 shared: Arc::clone(shared),
                 wire: Wire::new(broker, shared.seed),
                 round,
-                random: Random::of(shared.seed, u64::from(round) * PRODUCERS + number),
+                chance: Chance::of_part(shared.seed, u64::from(round) * PRODUCERS + number),
             };
             tasks.spawn_on(producer.run(), on);
         }
@@ -175,7 +176,7 @@ struct Producer {
     shared: Arc<Shared>,
     wire: Wire,
     round: u32,
-    random: Random,
+    chance: Chance,
 }
 
 impl Producer {
@@ -199,11 +200,11 @@ impl Producer {
     /// A send that gives `false` when the broker cannot be reached any more.
     fn next_send(&mut self) -> impl Future<Output = bool> + Send + 'static {
         let queue = Queue {
-            topic: self.random.below(TOPICS as u64) as u8,
-            queue: self.random.below(QUEUES as u64) as u8,
+            topic: self.chance.below(TOPICS as u64) as u8,
+            queue: self.chance.below(QUEUES as u64) as u8,
         };
-        let count = if self.random.below(BATCH_ONE_IN) == 0 {
-            2 + self.random.below(BATCH_MESSAGES_MAX - 1)
+        let count = if self.chance.below(BATCH_ONE_IN) == 0 {
+            2 + self.chance.below(BATCH_MESSAGES_MAX - 1)
         } else {
             1
         };

@@ -4,6 +4,7 @@
 //! compare a body; the body says which queue it was sent to.
 
 use rmq_protocol::message::properties::{self, names};
+use rmq_testing::Chance;
 
 /// Topics that get messages.
 pub(super) const TOPICS: usize = 4;
@@ -18,31 +19,6 @@ const BODY_BYTES_USUAL: u64 = 2_000;
 /// One message in this many is a large one.
 const LARGE_ONE_IN: u64 = 50;
 const BODY_BYTES_LARGE: u64 = 60_000;
-
-/// A stream of numbers that look random; the same for the same seed.
-#[derive(Clone, Debug)]
-pub(super) struct Random(u64);
-
-impl Random {
-    /// The stream of one part of a run.
-    pub(super) fn of(seed: u64, part: u64) -> Self {
-        let mut parts = Self(seed ^ part.wrapping_mul(0xA24B_AED4_963E_E407));
-        Self(parts.next())
-    }
-
-    pub(super) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        mixed ^ (mixed >> 31)
-    }
-
-    /// A number below `bound`, which is not 0.
-    pub(super) fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound.max(1)
-    }
-}
 
 /// A queue of one of the topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -83,18 +59,18 @@ impl std::fmt::Display for Queue {
 
 /// The body of message `number`, sent to `queue`.
 pub(super) fn body(seed: u64, number: u64, queue: Queue) -> Vec<u8> {
-    let mut random = Random::of(seed, number);
-    let bound = if random.below(LARGE_ONE_IN) == 0 {
+    let mut chance = Chance::of_part(seed, number);
+    let bound = if chance.below(LARGE_ONE_IN) == 0 {
         BODY_BYTES_LARGE
     } else {
         BODY_BYTES_USUAL
     };
-    let filling = random.below(bound) as usize;
+    let filling = chance.below(bound) as usize;
     let mut body = Vec::with_capacity(HEAD + filling + 8);
     body.extend_from_slice(&number.to_be_bytes());
     body.extend_from_slice(&[queue.topic, queue.queue]);
     while body.len() < HEAD + filling {
-        body.extend_from_slice(&random.next().to_be_bytes());
+        body.extend_from_slice(&chance.number().to_be_bytes());
     }
     body.truncate(HEAD + filling);
     body

@@ -4,12 +4,12 @@
 //! of a failed run is kept. What went wrong is told with round, seed, topic, queue and offset.
 
 use super::load::{Load, Shared};
-use super::message::{QUEUES, Queue, Random};
+use super::message::{QUEUES, Queue};
 use super::wire::Wire;
 use crate::cluster::Cluster;
 use crate::process::End;
 use anyhow::Context as _;
-use rmq_testing::Flush;
+use rmq_testing::{Chance, Flush};
 use std::fs::File;
 use std::io::{Seek as _, SeekFrom, Write as _};
 use std::path::Path;
@@ -38,7 +38,7 @@ pub(super) struct Run {
     pub(super) runtime: Runtime,
     pub(super) shared: Arc<Shared>,
     pub(super) wire: Wire,
-    random: Random,
+    chance: Chance,
     ends: u32,
     longest_start: Duration,
 }
@@ -58,7 +58,7 @@ impl Run {
             runtime,
             shared: Arc::new(Shared::new(seed)),
             wire,
-            random: Random::of(seed, u64::MAX),
+            chance: Chance::of_part(seed, u64::MAX),
             ends: 0,
             longest_start: Duration::ZERO,
             cluster,
@@ -190,21 +190,21 @@ impl Run {
     }
 
     fn target(&mut self) -> u64 {
-        let bound = match self.random.below(2) {
+        let bound = match self.chance.below(2) {
             0 => TARGET_MAX / 10,
             _ => TARGET_MAX,
         };
-        1 + self.random.below(bound)
+        1 + self.chance.below(bound)
     }
 
     /// How long after its start each of the next processes is killed too.
     fn kills_again(&mut self) -> Vec<Duration> {
-        let count = match self.random.below(KILL_AGAIN_ONE_IN) {
-            0 => 1 + self.random.below(KILLS_AGAIN_MAX),
+        let count = match self.chance.below(KILL_AGAIN_ONE_IN) {
+            0 => 1 + self.chance.below(KILLS_AGAIN_MAX),
             _ => 0,
         };
         (0..count)
-            .map(|_| Duration::from_micros(self.random.below(START_MICROS)))
+            .map(|_| Duration::from_micros(self.chance.below(START_MICROS)))
             .collect()
     }
 

@@ -29,7 +29,8 @@ use super::*;
 use crate::model::{PodSeen, RestartReason, SwitchReason};
 use world::{World, desired};
 
-/// A linear congruential generator, so that a seed names a run.
+/// A linear congruential generator, so that a seed names a run. It is not `rmq_testing::Chance` because the runs that
+/// once failed are known only by their seeds in this sequence.
 struct Dice(u64);
 
 impl Dice {

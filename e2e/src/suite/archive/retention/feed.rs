@@ -9,6 +9,7 @@ use rmq_net::{Client, ClientOptions};
 use rmq_protocol::header::{DIRECT_FIELD, PULL_SUSPEND, PullMessage, SendMessageV2};
 use rmq_protocol::message::{BatchItem, Record, batch};
 use rmq_protocol::remoting::{Command, request_code, response_code};
+use rmq_testing::Chance;
 use std::time::{Duration, Instant};
 
 /// Messages of one send.
@@ -48,15 +49,12 @@ impl Feed {
     fn next_request(&mut self) -> Command {
         let (queue, first) = (self.batches % self.queues, self.length());
         self.batches += 1;
-        let mut chance = self.batches.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
+        let mut chance = Chance::spread(self.batches);
         let mut items = Vec::new();
         for offset in first..first + BATCH {
             let mut body = format!("{queue}/{offset}.").into_bytes();
             while body.len() < self.body_bytes / 2 {
-                chance ^= chance << 13;
-                chance ^= chance >> 7;
-                chance ^= chance << 17;
-                body.extend_from_slice(&(chance & ASCII).to_le_bytes());
+                body.extend_from_slice(&(chance.number() & ASCII).to_le_bytes());
             }
             body.resize(self.body_bytes, b'-');
             let tag = ["even", "odd"][offset as usize % 2];

@@ -7,6 +7,7 @@
 
 pub mod access;
 pub mod bucket;
+pub mod client;
 pub mod cluster;
 mod control;
 pub mod java;

@@ -8,16 +8,16 @@ use crate::options::{Options, System};
 use crate::results::{Figures, JAVA, OURS, Row, Series};
 use crate::row::Goal;
 use anyhow::Context as _;
+use rmq_e2e::client::{Caller, Receipt};
 use rmq_e2e::cluster::program;
 use rmq_e2e::java::{self, JavaTools, path_text};
 use rmq_e2e::poll::until_every;
 use rmq_e2e::ports;
 use rmq_e2e::process::{End, Process};
-use rmq_e2e::requests::send_header;
-use rmq_net::{Client, ClientOptions, ClientSecurity};
+use rmq_e2e::requests::{self, send_header};
+use rmq_net::ClientSecurity;
 use rmq_protocol::header::SendMessageV2;
-use rmq_protocol::message::OffsetId;
-use rmq_protocol::remoting::{self, request_code, response_code};
+use rmq_protocol::remoting;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -146,22 +146,14 @@ impl<'a> Alone<'a> {
 
     /// Fails unless the response is a success.
     pub(crate) fn call(&self, request: remoting::Command) -> anyhow::Result<remoting::Command> {
-        let answer = self.runtime.block_on(async {
-            let client = Client::new(ClientOptions {
-                security: self.security.clone(),
-                ..ClientOptions::default()
-            });
-            client.call(&self.address, request, ANSWER).await
-        })?;
-        let (code, remark) = (answer.code, &answer.remark);
-        anyhow::ensure!(code == response_code::SUCCESS, "code {code}: {remark:?}");
-        Ok(answer)
+        let caller = Caller::secured(self.security.clone(), ANSWER);
+        self.runtime
+            .block_on(async move { caller.ask(&self.address, request).await })
     }
 
     fn send_one(&self) -> anyhow::Result<u64> {
         let answer = self.call(send("probe", 0))?;
-        let id = answer.ext.get("msgId").context("an answer without msgId")?;
-        Ok(OffsetId::parse(id)?.offset.try_into()?)
+        Ok(Receipt::of(&answer)?.log_offset.try_into()?)
     }
 
     /// Kills the broker and starts it again; answers the time from that start to an accepted send, and where
@@ -238,8 +230,7 @@ pub(crate) fn send(topic: &str, queue_id: i32) -> remoting::Command {
         properties: None,
         ..send_header(topic, queue_id)
     };
-    let command = remoting::Command::request(request_code::SEND_MESSAGE_V2);
-    command.with_header(&header).with_body("x")
+    requests::send(&header, "x")
 }
 
 /// Processor time and memory of a process.

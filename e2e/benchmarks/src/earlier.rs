@@ -8,9 +8,11 @@ use crate::alone::{Alone, Side};
 use crate::results::{EARLIER, Figure, OURS, Row, family};
 use crate::turns::{CACHED_MESSAGES, bench, fill, take_turns};
 use anyhow::Context as _;
+use rmq_e2e::requests::{self, topic_header};
 use rmq_e2e::until;
+use rmq_protocol::header::CreateTopic;
 use rmq_protocol::order::{GET_ORDER, OrderPhase, OrderStatus};
-use rmq_protocol::remoting::{Command, request_code};
+use rmq_protocol::remoting::Command;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -69,14 +71,10 @@ pub(crate) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
 
 fn keep_order(broker: &Alone<'_>) -> anyhow::Result<()> {
     let about = |code| Command::request(code).with_ext("topic", "bench");
-    let create = about(request_code::UPDATE_AND_CREATE_TOPIC)
-        .with_ext("defaultTopic", "TBW102")
-        .with_ext("readQueueNums", "8")
-        .with_ext("writeQueueNums", "8")
-        .with_ext("perm", "6")
-        .with_ext("topicFilterType", "SINGLE_TAG")
-        .with_ext("order", "false")
-        .with_ext("attributes", "+keep.order=true");
+    let create = requests::create_topic(&CreateTopic {
+        attributes: Some("+keep.order=true".into()),
+        ..topic_header("bench", 8)
+    });
     broker.call(create)?;
     until(Duration::from_mins(1), "the list of queues", || {
         Ok(

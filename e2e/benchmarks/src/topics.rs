@@ -7,9 +7,9 @@ use crate::Options;
 use crate::alone::{Alone, Side, in_turn, send};
 use crate::results::{Figure, Figures, Row};
 use crate::turns::bench;
+use rmq_e2e::requests::{self, topic_header};
 use rmq_net::{Client, ClientOptions};
-use rmq_protocol::header::CreateTopic;
-use rmq_protocol::remoting::{Command, request_code, response_code};
+use rmq_protocol::remoting::{Command, response_code};
 use rustix::process::{Resource, getrlimit};
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -163,16 +163,5 @@ async fn insist(
 }
 
 fn create(topic: &str) -> Command {
-    Command::request(request_code::UPDATE_AND_CREATE_TOPIC).with_header(&CreateTopic {
-        topic: topic.into(),
-        default_topic: "TBW102".into(),
-        read_queue_nums: QUEUES as i32,
-        write_queue_nums: QUEUES as i32,
-        perm: 6,
-        topic_filter_type: "SINGLE_TAG".into(),
-        topic_sys_flag: Some(0),
-        order: false,
-        attributes: None,
-        force: None,
-    })
+    requests::create_topic(&topic_header(topic, QUEUES as i32))
 }

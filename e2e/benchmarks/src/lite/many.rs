@@ -8,7 +8,7 @@ use crate::idle::let_pass;
 use crate::results::{Figure, Row};
 use crate::turns::{Window, bench};
 use anyhow::Context as _;
-use rmq_e2e::requests::lite_header;
+use rmq_e2e::requests::{self, lite_header};
 use rmq_protocol::body::ParentTopicInfo;
 use rmq_protocol::remoting::{Command, request_code};
 use std::time::{Duration, Instant};
@@ -128,11 +128,7 @@ fn kill_and_start(broker: &mut Alone<'_>, count: u64) -> anyhow::Result<f64> {
     let (until_plain_send, _) = broker.kill_and_start()?;
     let begun = Instant::now();
     let header = lite_header(PARENT, 0, FIRST_NAME);
-    broker.call(
-        Command::request(request_code::SEND_MESSAGE_V2)
-            .with_header(&header)
-            .with_body("x"),
-    )?;
+    broker.call(requests::send(&header, "x"))?;
     let time = until_plain_send + begun.elapsed();
     expect_lite_topics(broker, count).context("after a kill")?;
     Ok(time.as_secs_f64() * 1e3)

@@ -7,10 +7,10 @@ use super::super::command::until;
 use super::super::rocketmq::{CHANGE, RocketMq, is, message};
 use super::platform::call_broker;
 use super::replicas::Group;
+use crate::client::Receipt;
+use crate::requests::{self, commit_header};
 use anyhow::{Context as _, ensure};
-use rmq_protocol::header::EndTransaction;
-use rmq_protocol::message::{OffsetId, sys_flag};
-use rmq_protocol::remoting::{Command, request_code};
+use rmq_protocol::message::OffsetId;
 use serde_json::Value;
 
 /// The broker group that is left.
@@ -125,16 +125,12 @@ impl<'a> Undelivered<'a> {
 
     fn commit(&self) -> anyhow::Result<()> {
         let text = |field: &str| self.half[field].as_str().unwrap_or_default();
-        let commit = Command::request(request_code::END_TRANSACTION).with_header(&EndTransaction {
-            topic: Some(self.topic.into()),
-            producer_group: CLIENTS.into(),
-            tran_state_table_offset: self.half["offset"].as_i64().context("no offset")?,
-            commit_log_offset: OffsetId::parse(text("offsetId"))?.offset,
-            commit_or_rollback: sys_flag::TRANSACTION_COMMIT,
-            from_transaction_check: false,
-            msg_id: text("uniqueId").into(),
-            transaction_id: None,
-        });
+        let half = Receipt {
+            queue_offset: self.half["offset"].as_i64().context("no offset")?,
+            log_offset: OffsetId::parse(text("offsetId"))?.offset,
+        };
+        let header = commit_header(self.topic, CLIENTS, half, text("uniqueId").to_owned());
+        let commit = requests::end_transaction(&header);
         let pod = self.cluster.named(&format!("{OLD}-0"));
         let response = call_broker(self.cluster, &pod, commit)?;
         ensure!(response.code == 0, "{response:?}");

@@ -6,8 +6,8 @@
 use crate::bucket::{ACCESS_KEY, Bucket, SECRET_KEY, Store};
 use crate::cluster::{Cluster, program};
 use crate::poll::until;
+use crate::requests::now;
 use crate::suite::fixtures::group::Group;
-use crate::suite::fixtures::popping::now;
 use anyhow::Context as _;
 use jiff::Timestamp;
 use serde_json::Value;

@@ -4,10 +4,10 @@
 
 use super::lab::{LIMIT, json_lines};
 use crate::poll::{patience, until, until_done, until_every};
+use crate::requests::now;
 use crate::suite::fixtures::group::{Group, Processes};
 use crate::suite::fixtures::history::judge_queues;
 use crate::suite::fixtures::load::{Load, Shared};
-use crate::suite::fixtures::popping::now;
 use crate::suite::fixtures::verdict::{read_queues, refuse_faults};
 use anyhow::Context as _;
 use rmq_protocol::body::ArchiveStatus;

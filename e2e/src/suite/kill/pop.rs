@@ -6,7 +6,8 @@
 
 use super::rounds::up;
 use crate::cluster::Cluster;
-use crate::suite::fixtures::popping::{Popped, Popper, now};
+use crate::requests::now;
+use crate::suite::fixtures::popping::{Popped, Popper};
 use anyhow::Context as _;
 use rmq_net::CallError;
 use rmq_testing::Flush;

@@ -5,19 +5,16 @@
 
 use super::ledger::{Found, Stored};
 use super::message::{self, Queue};
+use crate::client::{Caller, field, records};
+use crate::requests::{self, Batch, send_header_v1, topic_header};
 use anyhow::Context as _;
-use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::{DelayOffsets, TopicConfigWrapper};
-use rmq_protocol::header::{
-    CreateTopic, PullMessage, QueryConsumerOffset, QueryMessage, QueueHeader, SendMessageV1,
-    SendMessageV2, UpdateConsumerOffset,
-};
-use rmq_protocol::message::batch::{self, BatchItem};
+use rmq_protocol::header::{QueryMessage, SendMessageV1};
+use rmq_protocol::message::OffsetId;
 use rmq_protocol::message::properties::{self, names};
-use rmq_protocol::message::{OffsetId, Record};
 use rmq_protocol::remoting::{Command, request_code as code, response_code as answer};
 use rmq_types::system::SCHEDULE_TOPIC;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 const PULL_MESSAGES: i32 = 512;
@@ -36,7 +33,7 @@ pub(super) enum Sent {
 /// A connection to the broker.
 #[derive(Clone, Debug)]
 pub(super) struct Wire {
-    client: Client,
+    caller: Caller,
     broker: String,
     seed: u64,
 }
@@ -45,28 +42,18 @@ impl Wire {
     /// A connection of its own, opened with the first request.
     pub(super) fn new(broker: &str, seed: u64) -> Self {
         Self {
-            client: Client::new(ClientOptions::default()),
+            caller: Caller::new(PATIENCE),
             broker: broker.to_owned(),
             seed,
         }
     }
 
     async fn call(&self, command: Command) -> anyhow::Result<Command> {
-        let code = command.code;
-        let answer = self.client.call(&self.broker, command, PATIENCE).await;
-        answer.with_context(|| format!("request {code}"))
+        self.caller.call(&self.broker, command).await
     }
 
     async fn ask(&self, command: Command) -> anyhow::Result<Command> {
-        let code = command.code;
-        let answer = self.call(command).await?;
-        anyhow::ensure!(
-            answer.code == answer::SUCCESS,
-            "request {code} was answered with {}: {}",
-            answer.code,
-            answer.remark.unwrap_or_default()
-        );
-        Ok(answer)
+        self.caller.ask(&self.broker, command).await
     }
 
     /// Sends messages `first..first + count` to one queue: alone by 10 or 310, several by 320.
@@ -110,20 +97,15 @@ impl Wire {
     pub(super) async fn send_delayed(&self, queue: Queue, number: u64) -> anyhow::Result<bool> {
         let mut text = message::properties(self.seed, number);
         properties::push(&mut text, names::DELAY, b"1");
-        let header = header(queue, Some(String::from_utf8_lossy(&text).into_owned()));
-        let command = Command::request(code::SEND_MESSAGE_V2)
-            .with_header(&SendMessageV2::from(header))
-            .with_body(message::body(self.seed, number, queue));
+        let topic = queue.topic_name();
+        let header = header(&topic, queue, Some(&text));
+        let command = requests::send(&header.into(), message::body(self.seed, number, queue));
         Ok(self.call(command).await?.code == answer::SUCCESS)
     }
 
     /// How many of those the broker has stored and still has to deliver.
     pub(super) async fn delayed_owed(&self) -> anyhow::Result<i64> {
-        let first_level = QueueHeader {
-            topic: SCHEDULE_TOPIC.into(),
-            queue_id: 0,
-        };
-        let end = Command::request(code::GET_MAX_OFFSET).with_header(&first_level);
+        let end = requests::max_offset(SCHEDULE_TOPIC, 0);
         let end: i64 = field(&self.ask(end).await?, "offset")?;
         let progress = self.ask(Command::request(code::GET_ALL_DELAY_OFFSET));
         let by_level = DelayOffsets::from_json(&progress.await?.body)?.offset_table;
@@ -132,49 +114,27 @@ impl Wire {
 
     fn send_command(&self, queue: Queue, first: u64, count: u64) -> Command {
         let properties = |number| message::properties(self.seed, number);
+        let body = |number| message::body(self.seed, number, queue);
+        let topic = queue.topic_name();
         if count > 1 {
-            let mut body = Vec::new();
+            let mut batch = Batch::default();
             for number in first..first + count {
-                let item = BatchItem {
-                    flag: 0,
-                    body: &message::body(self.seed, number, queue),
-                    properties: &properties(number),
-                };
-                batch::push(&mut body, &item);
+                batch.add(&body(number), &properties(number));
             }
-            let header = header(queue, None);
-            return Command::request(code::SEND_BATCH_MESSAGE)
-                .with_header(&SendMessageV2::from(SendMessageV1 {
-                    batch: true,
-                    ..header
-                }))
-                .with_body(body);
+            return batch.send(header(&topic, queue, None).into());
         }
-        let text = String::from_utf8_lossy(&properties(first)).into_owned();
-        let header = header(queue, Some(text));
-        let command = if first.is_multiple_of(2) {
-            Command::request(code::SEND_MESSAGE).with_header(&header)
+        let text = properties(first);
+        let header = header(&topic, queue, Some(&text));
+        if first.is_multiple_of(2) {
+            requests::send_v1(&header, body(first))
         } else {
-            Command::request(code::SEND_MESSAGE_V2).with_header(&SendMessageV2::from(header))
-        };
-        command.with_body(message::body(self.seed, first, queue))
+            requests::send(&header.into(), body(first))
+        }
     }
 
     /// Creates a topic.
     pub(super) async fn create_topic(&self, topic: &str, queues: i32) -> anyhow::Result<()> {
-        let header = CreateTopic {
-            topic: topic.to_owned().into(),
-            default_topic: "TBW102".into(),
-            read_queue_nums: queues,
-            write_queue_nums: queues,
-            perm: 6,
-            topic_filter_type: "SINGLE_TAG".into(),
-            topic_sys_flag: Some(0),
-            order: false,
-            attributes: None,
-            force: None,
-        };
-        let command = Command::request(code::UPDATE_AND_CREATE_TOPIC).with_header(&header);
+        let command = requests::create_topic(&topic_header(topic, queues));
         self.ask(command).await.map(|_| ())
     }
 
@@ -189,12 +149,8 @@ impl Wire {
 
     /// First offset and end of a queue.
     pub(super) async fn bounds(&self, queue: Queue) -> anyhow::Result<(i64, i64)> {
-        let header = QueueHeader {
-            topic: queue.topic_name().into(),
-            queue_id: queue.queue.into(),
-        };
-        let min = Command::request(code::GET_MIN_OFFSET).with_header(&header);
-        let max = Command::request(code::GET_MAX_OFFSET).with_header(&header);
+        let min = requests::min_offset(&queue.topic_name(), queue.queue.into());
+        let max = requests::max_offset(&queue.topic_name(), queue.queue.into());
         let min = field(&self.ask(min).await?, "offset")?;
         let max = field(&self.ask(max).await?, "offset")?;
         Ok((min, max))
@@ -229,9 +185,7 @@ impl Wire {
     }
 
     fn decode(&self, queue: Queue, body: &[u8], found: &mut Vec<Found>) -> anyhow::Result<()> {
-        let mut rest = body;
-        while !rest.is_empty() {
-            let (record, length) = Record::decode(rest)?;
+        for record in records(body)? {
             let in_place =
                 record.topic == queue.topic_name() && record.queue_id == i32::from(queue.queue);
             anyhow::ensure!(
@@ -248,7 +202,6 @@ impl Wire {
                 message,
                 physical: record.physical_offset,
             });
-            rest = rest.get(length..).unwrap_or_default();
         }
         Ok(())
     }
@@ -265,46 +218,38 @@ impl Wire {
         let answer = self
             .call(Command::request(code::QUERY_MESSAGE).with_header(&header))
             .await?;
-        let mut rest: &[u8] = if answer.code == answer::SUCCESS {
+        let body: &[u8] = if answer.code == answer::SUCCESS {
             &answer.body
         } else {
             &[]
         };
         let mut count = 0;
-        while !rest.is_empty() {
-            let (record, length) = Record::decode(rest)?;
+        for record in records(body)? {
             let message = message::recognize(self.seed, record.body);
             anyhow::ensure!(
                 message.is_some_and(|(found, _)| found == number),
                 "the index gives another message for the key of message {number}"
             );
             count += 1;
-            rest = rest.get(length..).unwrap_or_default();
         }
         Ok(count)
     }
 
     /// Commits the progress of a group.
     pub(super) async fn commit(&self, queue: Queue, offset: i64) -> anyhow::Result<()> {
-        let header = UpdateConsumerOffset {
-            consumer_group: COMMITTER.into(),
-            topic: queue.topic_name().into(),
-            queue_id: queue.queue.into(),
-            commit_offset: offset,
-        };
-        let command = Command::request(code::UPDATE_CONSUMER_OFFSET).with_header(&header);
+        let command =
+            requests::commit_offset(COMMITTER, &queue.topic_name(), queue.queue.into(), offset);
         self.ask(command).await.map(|_| ())
     }
 
     /// The progress of a group; 0 if it has none.
     pub(super) async fn committed(&self, queue: Queue) -> anyhow::Result<i64> {
-        let header = QueryConsumerOffset {
-            consumer_group: COMMITTER.into(),
-            topic: queue.topic_name().into(),
-            queue_id: queue.queue.into(),
-            set_zero_if_not_found: Some(true),
-        };
-        let command = Command::request(code::QUERY_CONSUMER_OFFSET).with_header(&header);
+        let command = requests::query_offset(
+            COMMITTER,
+            &queue.topic_name(),
+            queue.queue.into(),
+            Some(true),
+        );
         let answer = self.call(command).await?;
         if answer.code == answer::QUERY_NOT_FOUND {
             return Ok(0);
@@ -323,46 +268,23 @@ pub(super) fn progress_key(queue: Queue) -> String {
     format!("{}@{COMMITTER}", queue.topic_name())
 }
 
-fn header(queue: Queue, properties: Option<String>) -> SendMessageV1<'static> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+fn header<'a>(topic: &'a str, queue: Queue, properties: Option<&'a [u8]>) -> SendMessageV1<'a> {
     SendMessageV1 {
-        producer_group: "kill-producer".into(),
-        topic: queue.topic_name().into(),
-        default_topic: "TBW102".into(),
-        default_topic_queue_nums: message::QUEUES as i32,
-        queue_id: queue.queue.into(),
-        sys_flag: 0,
-        born_timestamp: now.map_or(0, |age| age.as_millis() as i64),
-        flag: 0,
-        properties: properties.map(Into::into),
-        reconsume_times: Some(0),
-        unit_mode: false,
-        max_reconsume_times: None,
-        batch: false,
-        broker_name: None,
+        properties: properties.map(String::from_utf8_lossy),
+        ..send_header_v1(topic, queue.queue.into())
     }
 }
 
 fn pull(queue: Queue, offset: i64) -> Command {
-    Command::request(code::PULL_MESSAGE).with_header(&PullMessage::of_all(
+    requests::pull(
         READER,
         &queue.topic_name(),
         queue.queue.into(),
         offset,
         PULL_MESSAGES,
-    ))
+    )
 }
 
 fn has_key(text: &[u8], number: u64) -> bool {
     properties::get_str(text, names::KEYS) == Some(message::key(number).as_str())
-}
-
-fn field<T: std::str::FromStr>(answer: &Command, name: &str) -> anyhow::Result<T> {
-    let text = answer
-        .ext
-        .get(name)
-        .with_context(|| format!("an answer without {name}"))?;
-    text.parse()
-        .ok()
-        .with_context(|| format!("{name} is {text:?}"))
 }

@@ -5,12 +5,12 @@
 use super::link::Frame;
 use super::size::{self, POP_GROUP, QUEUE_END, READERS, TIMER_TOPIC, queues_of};
 use super::{Large, stage};
-use crate::suite::fixtures::wire::field;
+use crate::client::field;
+use crate::requests;
 use rmq_admin::Part;
 use rmq_protocol::body::{Holding, HoldingKind, OtherReaders};
-use rmq_protocol::header::{GetMaxOffset, PullMessage};
 use rmq_protocol::message::Record;
-use rmq_protocol::remoting::{Command, request_code as code};
+use rmq_protocol::remoting::Command;
 
 impl Large {
     pub(super) fn check_contents(&self, broker: &str) -> anyhow::Result<()> {
@@ -26,11 +26,8 @@ impl Large {
         let pulls = (0..self.size.clients()).flat_map(|number| {
             let group = size::group(number);
             queues_of(self.size.topics_of(number)).map(move |(topic, queue)| {
-                let header = PullMessage::of_all(&group, &topic, queue, QUEUE_END - 1, 32);
-                Frame::new(
-                    Command::request(code::PULL_MESSAGE).with_header(&header),
-                    self.administrator,
-                )
+                let pull = requests::pull(&group, &topic, queue, QUEUE_END - 1, 32);
+                Frame::new(pull, self.administrator)
             })
         });
         self.call_all(broker, pulls, |response| {
@@ -46,18 +43,11 @@ impl Large {
     }
 
     fn check_ends(&self, broker: &str) -> anyhow::Result<()> {
-        let requests = queues_of(self.size.quiet_topics()).map(|(topic, queue_id)| {
-            let header = GetMaxOffset {
-                topic: topic.into(),
-                queue_id,
-                committed: true,
-            };
-            Frame::new(
-                Command::request(code::GET_MAX_OFFSET).with_header(&header),
-                self.administrator,
-            )
+        let ends = queues_of(self.size.quiet_topics()).map(|(topic, queue_id)| {
+            let end = requests::max_offset(&topic, queue_id).with_ext("committed", "true");
+            Frame::new(end, self.administrator)
         });
-        self.call_all(broker, requests, |response| {
+        self.call_all(broker, ends, |response| {
             let end: i64 = field(&Command::decode(response)?, "offset")?;
             anyhow::ensure!(
                 end == 1,

@@ -7,10 +7,11 @@ use super::link::{Frame, Link, Response};
 use super::requests::commit;
 use super::size::{self, QUEUE_END, Size, queues_of};
 use crate::access::Login;
+use crate::requests;
 use crate::suite::fixtures::wire::Wire;
 use rmq_protocol::body::{ConsumerData, HeartbeatData, SubscriptionData};
 use rmq_protocol::header::{PULL_COMMIT_OFFSET, PULL_SUBSCRIPTION, PULL_SUSPEND, PullMessage};
-use rmq_protocol::remoting::{Command, request_code as code, response_code};
+use rmq_protocol::remoting::{request_code as code, response_code};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -85,7 +86,7 @@ impl Requests {
         let mut pulls = Vec::new();
         let mut commits = Vec::new();
         for (topic, queue) in queues_of(size.topics_of(number)) {
-            let mut pull = Command::request(code::PULL_MESSAGE).with_header(&PullMessage {
+            let mut pull = requests::pull_with(&PullMessage {
                 sys_flag: PULL_COMMIT_OFFSET | PULL_SUSPEND | PULL_SUBSCRIPTION,
                 commit_offset: QUEUE_END,
                 suspend_timeout_millis: SUSPEND.as_millis() as i64,
@@ -109,7 +110,7 @@ impl Requests {
             }],
             ..HeartbeatData::default()
         };
-        let heartbeat = Command::request(code::HEART_BEAT).with_body(heartbeat.to_json());
+        let heartbeat = requests::heartbeat(&heartbeat);
         Self {
             heartbeat: Frame::new(heartbeat, login),
             pulls,

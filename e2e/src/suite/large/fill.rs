@@ -4,17 +4,14 @@
 //! of the first log files is set from outside.
 
 use super::link::Frame;
-use super::requests::{PAST, PAST_QUEUES, commit, commits, frames, messages, names, send};
+use super::requests::{PAST, PAST_QUEUES, commit, commits, frames, messages, names};
 use super::size::{self, POP_GROUP, POPS_OF_A_QUEUE, QUEUE_END, QUEUES, TIMER_TOPIC, queues_of};
 use super::{LIMIT, LOG_FILE_BYTES, Large, stage};
 use crate::poll::until_every;
-use crate::requests::send_header;
+use crate::requests::{self, Batch, pop_header, send, send_header};
 use crate::suite::archive::retention::aging::backdate;
-use crate::suite::fixtures::popping::now;
 use anyhow::Context as _;
-use rmq_protocol::body::SubscriptionGroupConfig;
-use rmq_protocol::header::{CloneGroupOffset, POP_INIT_MIN, PopMessage, SendMessageV2};
-use rmq_protocol::message::{BatchItem, batch};
+use rmq_protocol::header::{CloneGroupOffset, PopMessage, SendMessageV2};
 use rmq_protocol::remoting::{Command, request_code as code};
 use std::ops::Range;
 use std::time::Duration;
@@ -67,10 +64,7 @@ impl Large {
         let moved = commit(&mover, &topic, 0, QUEUE_END - i64::from(step % 2));
         let first = is_first.then(|| commit(&format!("new-{step}"), &topic, 0, QUEUE_END));
         if is_first {
-            let group = SubscriptionGroupConfig::named(format!("new-{step}")).to_json();
-            self.request([
-                Command::request(code::UPDATE_AND_CREATE_SUBSCRIPTIONGROUP).with_body(group)
-            ])?;
+            self.request([requests::create_group(&format!("new-{step}"))])?;
         }
         self.request(first.into_iter().chain([moved]))
     }
@@ -89,7 +83,7 @@ impl Large {
         let end = self.log_end()?;
         let next = (end / LOG_FILE_BYTES + 1) * LOG_FILE_BYTES;
         for _ in (end..next).step_by(BALLAST_BYTES) {
-            self.request([send(&send_header(PAST, 0)).with_body(vec![0; BALLAST_BYTES])])?;
+            self.request([send(&send_header(PAST, 0), vec![0; BALLAST_BYTES])])?;
         }
         Ok(next)
     }
@@ -134,38 +128,21 @@ impl Large {
     }
 
     fn pop(&self) -> anyhow::Result<()> {
-        let item = BatchItem {
-            flag: 0,
-            body: b"job",
-            properties: b"",
-        };
-        let mut body = Vec::new();
+        let mut batch = Batch::default();
         for _ in 0..POPS_OF_A_QUEUE {
-            anyhow::ensure!(batch::push(&mut body, &item), "a message is too long");
+            batch.add(b"job", b"");
         }
-        self.request(queues_of(self.size.pop_topics()).map(|(topic, queue)| {
-            let header = SendMessageV2 {
-                batch: true,
-                ..send_header(&topic, queue)
-            };
-            let request = Command::request(code::SEND_BATCH_MESSAGE).with_header(&header);
-            request.with_body(body.clone())
-        }))?;
+        self.request(
+            queues_of(self.size.pop_topics())
+                .map(|(topic, queue)| batch.clone().send(send_header(&topic, queue))),
+        )?;
         for _ in 0..POPS_OF_A_QUEUE / POP_MESSAGES {
             self.request(queues_of(self.size.pop_topics()).map(|(topic, queue_id)| {
-                Command::request(code::POP_MESSAGE).with_header(&PopMessage {
-                    consumer_group: POP_GROUP.into(),
-                    topic: topic.into(),
+                requests::pop(&PopMessage {
                     queue_id,
                     max_msg_nums: POP_MESSAGES as i32,
-                    invisible_time: FAR_SECONDS * 1000,
                     poll_time: 15_000,
-                    born_time: now(),
-                    init_mode: POP_INIT_MIN,
-                    exp_type: None,
-                    exp: None,
-                    order: false,
-                    attempt_id: None,
+                    ..pop_header(POP_GROUP, &topic, FAR_SECONDS * 1000)
                 })
             }))?;
         }
@@ -180,7 +157,7 @@ impl Large {
                 properties: Some(format!("TIMER_DELAY_SEC\u{1}{delay}\u{2}").into()),
                 ..send_header(TIMER_TOPIC, second % QUEUES)
             };
-            Frame::new(send(&header).with_body("reminder"), self.administrator)
+            Frame::new(send(&header, "reminder"), self.administrator)
         };
         let frames: Vec<_> = (0..3600).map(timer).collect();
         let all = frames.iter().cycle().take(self.size.timers() as usize);

@@ -4,9 +4,8 @@ use super::CLIENT_TOPICS;
 use super::link::Frame;
 use super::size::{self, POP_GROUP, QUEUES, Size, TIMER_TOPIC, queues_of};
 use crate::access::Login;
-use crate::requests::send_header;
+use crate::requests::{self, send_header};
 use rmq_protocol::body::{GroupConfigList, SubscriptionGroupConfig, TopicConfig, TopicConfigList};
-use rmq_protocol::header::{SendMessageV2, UpdateConsumerOffset};
 use rmq_protocol::remoting::{Command, request_code as code};
 use std::ops::Range;
 
@@ -53,7 +52,10 @@ pub(super) fn messages(
     offset: i64,
 ) -> impl Iterator<Item = Command> {
     queues_of(topics).map(move |(topic, queue)| {
-        send(&send_header(&topic, queue)).with_body(size::body(&topic, queue, offset))
+        requests::send(
+            &send_header(&topic, queue),
+            size::body(&topic, queue, offset),
+        )
     })
 }
 
@@ -75,9 +77,7 @@ pub(super) fn frames(
     requests: impl IntoIterator<Item = Command>,
     login: Option<Login>,
 ) -> impl Iterator<Item = Frame> {
-    let last = Command::request(code::GET_MAX_OFFSET)
-        .with_ext("topic", TIMER_TOPIC)
-        .with_ext("queueId", "0");
+    let last = requests::max_offset(TIMER_TOPIC, 0);
     let all = requests.into_iter().chain([last]);
     all.map(move |request| Frame::new(request, login))
 }
@@ -90,15 +90,11 @@ fn topic_config(name: String, queues: i32) -> TopicConfig {
     }
 }
 
-pub(super) fn send(header: &SendMessageV2<'_>) -> Command {
-    Command::request(code::SEND_MESSAGE_V2).with_header(header)
-}
-
 pub(super) fn commit(group: &str, topic: &str, queue_id: i32, commit_offset: i64) -> Command {
-    Command::oneway(code::UPDATE_CONSUMER_OFFSET).with_header(&UpdateConsumerOffset {
-        consumer_group: group.into(),
-        topic: topic.into(),
+    requests::one_way(requests::commit_offset(
+        group,
+        topic,
         queue_id,
         commit_offset,
-    })
+    ))
 }

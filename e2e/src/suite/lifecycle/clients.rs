@@ -6,19 +6,18 @@ use super::judge::Sight;
 use super::model::{Queue, Source};
 use super::shape::{MOST, Shape};
 use super::step::{Consumer, Topic};
+use crate::client::{Caller, NOTHING_PULLED, field, records};
 use crate::poll::patience;
+use crate::requests;
 use crate::suite::fixtures::history::Seen;
-use crate::suite::fixtures::wire::field;
 use anyhow::Context as _;
 use rmq_admin::TOOLS_GROUP;
-use rmq_net::{Client, ClientOptions, ClientSecurity};
+use rmq_net::{ClientOptions, ClientSecurity};
 use rmq_protocol::body::{
     ConsumeStats, MessageModel, MessageRequestMode, QueryAssignmentRequest,
     QueryAssignmentResponse, TopicRouteData,
 };
-use rmq_protocol::header::{
-    EncodeHeader, GetConsumeStats, GetRoute, PullMessage, QueryConsumerOffset, UpdateConsumerOffset,
-};
+use rmq_protocol::header::GetConsumeStats;
 use rmq_protocol::message::Record;
 use rmq_protocol::message::properties::{self, names};
 use rmq_protocol::order::{GET_ORDER, OrderPhase, OrderStatus};
@@ -38,17 +37,13 @@ pub(super) type Routes = BTreeMap<Queue, String>;
 
 #[derive(Debug)]
 pub(crate) struct Clients {
-    client: Client,
+    caller: Caller,
     pub(super) name_server: String,
     pub(super) runtime: Runtime,
 }
 
 pub(super) fn group_name(group: u8) -> String {
     format!("{GROUP_PREFIX}{group}")
-}
-
-pub(super) fn request(code: i32, header: &impl EncodeHeader) -> Command {
-    Command::request(code).with_header(header)
 }
 
 impl Source {
@@ -90,14 +85,14 @@ impl Clients {
             .enable_all()
             .build()?;
         Ok(Self {
-            client: Client::new(options),
+            caller: Caller::with(options, REQUEST * patience()),
             name_server: name_server.to_owned(),
             runtime,
         })
     }
 
     pub(super) fn security(&self) -> &ClientSecurity {
-        self.client.security()
+        self.caller.security()
     }
 
     /// Fails unless the response is a success or has one of the codes in `also`.
@@ -107,27 +102,13 @@ impl Clients {
         request: Command,
         also: &[i32],
     ) -> anyhow::Result<Command> {
-        let code = request.code;
-        let response =
-            self.runtime
-                .block_on(self.client.call(server, request, REQUEST * patience()));
-        let response = response.with_context(|| format!("request {code} to {server}"))?;
-        anyhow::ensure!(
-            response.code == response_code::SUCCESS || also.contains(&response.code),
-            "{server} responded to request {code} with code {}: {}",
-            response.code,
-            response.remark.unwrap_or_default()
-        );
-        Ok(response)
+        self.runtime
+            .block_on(self.caller.ask_allowing(server, request, also))
     }
 
     /// Each broker group on which a topic is readable, with its master and its number of queues.
     pub(super) fn route(&self, topic: &str) -> anyhow::Result<Vec<(u8, String, u8)>> {
-        let header = GetRoute {
-            topic: topic.into(),
-            accept_standard_json_only: Some(true),
-        };
-        let asked = request(request_code::GET_ROUTEINFO_BY_TOPIC, &header);
+        let asked = requests::route(topic);
         let response = self.ask(&self.name_server, asked, &[response_code::TOPIC_NOT_EXIST])?;
         if response.code != response_code::SUCCESS {
             return Ok(Vec::new());
@@ -217,21 +198,12 @@ impl Clients {
         queue: Queue,
         mut next: i64,
     ) -> anyhow::Result<(Vec<Seen>, i64)> {
-        const EMPTY: [i32; 3] = [
-            response_code::PULL_NOT_FOUND,
-            response_code::PULL_RETRY_IMMEDIATELY,
-            response_code::PULL_OFFSET_MOVED,
-        ];
         let ((topic, id), mut stored) = (queue.on_wire(), Vec::new());
         loop {
-            let header = PullMessage::of_all(group, &topic, id, next, PULL_MESSAGES);
-            let response =
-                self.ask(master, request(request_code::PULL_MESSAGE, &header), &EMPTY)?;
-            let mut rest: &[u8] = &response.body;
-            while !rest.is_empty() {
-                let (record, length) = Record::decode(rest)?;
+            let pull = requests::pull(group, &topic, id, next, PULL_MESSAGES);
+            let response = self.ask(master, pull, &NOTHING_PULLED)?;
+            for record in records(&response.body)? {
                 stored.push(seen(queue, &record)?);
-                rest = &rest[length..];
             }
             let named: i64 = field(&response, "nextBeginOffset")?;
             if named >= field::<i64>(&response, "maxOffset")? {
@@ -250,13 +222,7 @@ impl Clients {
         queue: Queue,
     ) -> anyhow::Result<Option<i64>> {
         let (topic, queue_id) = queue.on_wire();
-        let header = QueryConsumerOffset {
-            consumer_group: consumer.name().into(),
-            topic: topic.into(),
-            queue_id,
-            set_zero_if_not_found: None,
-        };
-        let asked = request(request_code::QUERY_CONSUMER_OFFSET, &header);
+        let asked = requests::query_offset(consumer.name(), &topic, queue_id, None);
         let response = self.ask(master, asked, &[response_code::QUERY_NOT_FOUND])?;
         if response.code == response_code::SUCCESS {
             return field(&response, "offset").map(Some);
@@ -276,18 +242,8 @@ impl Clients {
         commit_offset: i64,
     ) -> anyhow::Result<()> {
         let (topic, queue_id) = queue.on_wire();
-        let header = UpdateConsumerOffset {
-            consumer_group: consumer.name().into(),
-            topic: topic.into(),
-            queue_id,
-            commit_offset,
-        };
-        self.ask(
-            master,
-            request(request_code::UPDATE_CONSUMER_OFFSET, &header),
-            &[],
-        )
-        .map(drop)
+        let commit = requests::commit_offset(consumer.name(), &topic, queue_id, commit_offset);
+        self.ask(master, commit, &[]).map(drop)
     }
 
     fn assigned_mode(&self, master: &str, source: Source) -> anyhow::Result<MessageRequestMode> {
@@ -311,11 +267,8 @@ impl Clients {
             topic: Some(source.name().into()),
             topic_list: None,
         };
-        let response = self.ask(
-            master,
-            request(request_code::GET_CONSUME_STATS, &header),
-            &[],
-        )?;
+        let asked = Command::request(request_code::GET_CONSUME_STATS).with_header(&header);
+        let response = self.ask(master, asked, &[])?;
         let queues = ConsumeStats::from_json(&response.body)?
             .offset_table
             .into_iter();

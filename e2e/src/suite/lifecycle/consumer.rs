@@ -3,14 +3,15 @@
 //! **Invariant:** a group asks for the first message only when it joins a topic. From then on it has the default
 //! settings of the official clients, which begin a queue without an offset at its end.
 
-use super::clients::{Clients, Routes, group_name, request};
+use super::clients::{Clients, Routes, group_name};
 use super::judge::Breach;
 use super::model::{Model, Progress, Queue, Source};
 use super::producer::WAIT_MILLIS;
 use super::step::{Consumer, Topic};
-use crate::suite::fixtures::popping::{Popped, now};
+use crate::requests::{self, pop_header};
+use crate::suite::fixtures::popping::Popped;
 use rmq_protocol::header::{POP_INIT_MAX, PopMessage};
-use rmq_protocol::remoting::{request_code, response_code};
+use rmq_protocol::remoting::response_code;
 
 /// The invisible time of messages that are acknowledged at once.
 const AMPLE_MILLIS: i64 = 20_000;
@@ -122,25 +123,16 @@ impl Clients {
         ];
         let (topic, group) = (queue.source.name(), Consumer::Poppers.name());
         let acknowledges = progress == Progress::Consumed;
-        let header = PopMessage {
-            consumer_group: group.into(),
-            topic: topic.into(),
-            queue_id: -1,
-            max_msg_nums: 32,
-            invisible_time: if acknowledges {
-                AMPLE_MILLIS
-            } else {
-                WAIT_MILLIS
-            },
-            poll_time: 0,
-            born_time: now(),
-            init_mode: POP_INIT_MAX,
-            exp_type: None,
-            exp: None,
-            order: false,
-            attempt_id: None,
+        let invisible = if acknowledges {
+            AMPLE_MILLIS
+        } else {
+            WAIT_MILLIS
         };
-        let response = self.ask(master, request(request_code::POP_MESSAGE, &header), &EMPTY)?;
+        let header = PopMessage {
+            init_mode: POP_INIT_MAX,
+            ..pop_header(group, topic, invisible)
+        };
+        let response = self.ask(master, requests::pop(&header), &EMPTY)?;
         if response.code != response_code::SUCCESS {
             return Ok(false);
         }

@@ -5,6 +5,7 @@
 
 use super::shape::{Retention, Shape};
 use super::step::{Change, Consumer, Event, Topic};
+use crate::client::Receipt;
 use crate::suite::fixtures::delivery::{Cause, Workers};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -82,13 +83,6 @@ impl Queue {
             })
         })
     }
-}
-
-/// Where a broker has acknowledged a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Receipt {
-    pub(super) offset: i64,
-    pub(super) physical: i64,
 }
 
 /// How far a message has got.

@@ -3,16 +3,16 @@
 //! **Invariant:** nothing is sent twice, and the model hears of a message once it is acknowledged. A body is the
 //! message's number.
 
-use super::clients::{Clients, Routes, request};
-use super::model::{Fate, Model, Queue, Receipt, Source, Stage};
+use super::clients::{Clients, Routes};
+use super::model::{Fate, Model, Queue, Source, Stage};
 use super::step::{Consumer, Kind};
-use crate::requests::send_header;
-use crate::suite::fixtures::wire::field;
+use crate::client::Receipt;
+use crate::requests::{self, Batch, commit_header, send_header};
 use anyhow::Context as _;
-use rmq_protocol::header::{EndTransaction, SendBack, SendMessageV2};
-use rmq_protocol::message::{BatchItem, OffsetId, batch, sys_flag};
+use rmq_protocol::header::SendMessageV2;
+use rmq_protocol::message::sys_flag;
 use rmq_protocol::order::STAMP;
-use rmq_protocol::remoting::{Command, request_code};
+use rmq_protocol::remoting::Command;
 use std::ops::RangeFrom;
 
 /// How long timers and unacknowledged pops wait: long enough for the next change to meet them.
@@ -41,7 +41,7 @@ impl Clients {
             None => self.store(master, send),
         };
         if kind == Kind::Batch {
-            let first = store(batch_of(queue, &numbers))?.offset;
+            let first = store(batch_of(queue, &numbers))?.queue_offset;
             for (number, offset) in numbers.into_iter().zip(first..) {
                 model.acknowledge(number, queue, Stage::At(offset));
             }
@@ -52,7 +52,7 @@ impl Clients {
             let stage = match kind {
                 Kind::Delayed | Kind::Timer => Stage::Due,
                 Kind::Transactional => Stage::Open(receipt),
-                _ => Stage::At(receipt.offset),
+                _ => Stage::At(receipt.queue_offset),
             };
             model.acknowledge(number, queue, stage);
             let (source, delay_level) = match kind {
@@ -71,20 +71,15 @@ impl Clients {
                 }
                 _ => continue,
             };
-            let header = SendBack {
-                offset: receipt.physical,
-                group: Consumer::Pullers.name().into(),
+            let group = Consumer::Pullers.name();
+            let send_back = requests::send_back(
+                group,
+                queue.source.name(),
+                receipt.log_offset,
                 delay_level,
-                origin_msg_id: None,
-                origin_topic: Some(queue.source.name().into()),
-                unit_mode: false,
-                max_reconsume_times: None,
-            };
-            self.ask(
-                master,
-                request(request_code::CONSUMER_SEND_MSG_BACK, &header),
-                &[],
-            )?;
+                None,
+            );
+            self.ask(master, send_back, &[])?;
             model.acknowledge(
                 number,
                 Queue {
@@ -99,13 +94,7 @@ impl Clients {
     }
 
     fn store(&self, master: &str, send: Command) -> anyhow::Result<Receipt> {
-        let response = self.ask(master, send, &[])?;
-        let ids: String = field(&response, "msgId")?;
-        let first = OffsetId::parse(ids.split(',').next().unwrap_or_default())?;
-        Ok(Receipt {
-            offset: field(&response, "queueOffset")?,
-            physical: first.offset,
-        })
+        Receipt::of(&self.ask(master, send, &[])?)
     }
 
     /// Commits the open transactions, with the offsets that their sends returned.
@@ -121,23 +110,15 @@ impl Clients {
             if message.is_away || message.fate >= Fate::Released {
                 continue;
             }
-            let header = EndTransaction {
-                topic: Some(message.queue.source.name().into()),
-                producer_group: PRODUCERS.into(),
-                tran_state_table_offset: receipt.offset,
-                commit_log_offset: receipt.physical,
-                commit_or_rollback: sys_flag::TRANSACTION_COMMIT,
-                from_transaction_check: false,
-                msg_id: format!("{:032X}", message.number).into(),
-                transaction_id: None,
-            };
+            let unique_id = format!("{:032X}", message.number);
+            let header = commit_header(message.queue.source.name(), PRODUCERS, receipt, unique_id);
             let master = routes.get(&Queue {
                 id: 0,
                 ..message.queue
             });
             let master =
                 master.with_context(|| format!("no route has the queue of {message:?}"))?;
-            self.ask(master, request(request_code::END_TRANSACTION, &header), &[])?;
+            self.ask(master, requests::end_transaction(&header), &[])?;
             message.stage = Stage::Due;
         }
         Ok(())
@@ -163,24 +144,13 @@ fn single(queue: Queue, kind: Kind, number: u64) -> Command {
         properties: Some(format!("UNIQ_KEY\x01{number:032X}\x02{more}").into()),
         ..send_header(queue.source.name(), queue.id.into())
     };
-    request(request_code::SEND_MESSAGE_V2, &header).with_body(number.to_string())
+    requests::send(&header, number.to_string())
 }
 
 fn batch_of(queue: Queue, numbers: &[u64]) -> Command {
-    let mut items = Vec::new();
+    let mut batch = Batch::default();
     for body in numbers.iter().map(u64::to_string) {
-        batch::push(
-            &mut items,
-            &BatchItem {
-                flag: 0,
-                body: body.as_bytes(),
-                properties: b"",
-            },
-        );
+        batch.add(body.as_bytes(), b"");
     }
-    let header = SendMessageV2 {
-        batch: true,
-        ..send_header(queue.source.name(), queue.id.into())
-    };
-    request(request_code::SEND_BATCH_MESSAGE, &header).with_body(items)
+    batch.send(send_header(queue.source.name(), queue.id.into()))
 }

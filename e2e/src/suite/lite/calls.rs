@@ -2,15 +2,15 @@
 //!
 //! **Invariant:** a read is served by the member that gets it, so it shows what that member holds.
 
+use crate::client::{NOTHING_PULLED, field, records};
 use crate::poll::until_done;
-use crate::requests::lite_header;
+use crate::requests::{self, lite_header};
 use crate::suite::fixtures::group::Group;
-use crate::suite::fixtures::wire::{body, field, number_of};
+use crate::suite::fixtures::wire::{body, number_of};
 use anyhow::Context as _;
-use rmq_protocol::header::{DIRECT_FIELD, PullMessage, QueryConsumerOffset, UpdateConsumerOffset};
-use rmq_protocol::message::Record;
+use rmq_protocol::header::DIRECT_FIELD;
 use rmq_protocol::message::properties::{self, names};
-use rmq_protocol::remoting::{Command, request_code, response_code};
+use rmq_protocol::remoting::{Command, response_code};
 use rmq_types::light;
 use std::time::Duration;
 
@@ -52,15 +52,7 @@ impl Group {
 
     /// Fails unless the response is a success.
     pub(super) fn ask(&self, broker: &str, request: Command) -> anyhow::Result<Command> {
-        let asked = request.code;
-        let response = self.runtime.block_on(self.wire.call(broker, request))?;
-        anyhow::ensure!(
-            response.code == response_code::SUCCESS,
-            "{broker} responded to request {asked} with code {}: {}",
-            response.code,
-            response.remark.unwrap_or_default()
-        );
-        Ok(response)
+        self.runtime.block_on(self.wire.caller.ask(broker, request))
     }
 
     /// A member that is not the master forwards this.
@@ -70,9 +62,7 @@ impl Group {
         lite: Lite<'_>,
         number: u64,
     ) -> anyhow::Result<()> {
-        let request = Command::request(request_code::SEND_MESSAGE_V2)
-            .with_header(&lite_header(lite.parent, 0, lite.name))
-            .with_body(body(number));
+        let request = requests::send(&lite_header(lite.parent, 0, lite.name), body(number));
         self.ask(broker, request).map(drop)
     }
 
@@ -80,20 +70,10 @@ impl Group {
     pub(super) fn read_lite(&self, broker: &str, lite: Lite<'_>) -> anyhow::Result<Vec<Entry>> {
         let (queue, mut entries, mut next) = (lite.queue(), Vec::new(), 0);
         loop {
-            let header = PullMessage::of_all("TOOLS_CONSUMER", &queue, 0, next, PULL_MESSAGES);
-            let response = self.ask_member(
-                broker,
-                Command::request(request_code::PULL_MESSAGE).with_header(&header),
-            )?;
-            match response.code {
-                response_code::SUCCESS => entries.extend(entries_of(&response.body)?),
-                response_code::PULL_NOT_FOUND
-                | response_code::PULL_RETRY_IMMEDIATELY
-                | response_code::PULL_OFFSET_MOVED => {}
-                code => anyhow::bail!(
-                    "{broker} refused a pull of {queue} with code {code}: {:?}",
-                    response.remark
-                ),
+            let pull = requests::pull("TOOLS_CONSUMER", &queue, 0, next, PULL_MESSAGES);
+            let response = self.ask_member(broker, pull, &NOTHING_PULLED)?;
+            if response.code == response_code::SUCCESS {
+                entries.extend(entries_of(&response.body)?);
             }
             let named: i64 = field(&response, "nextBeginOffset")?;
             if named <= next || named >= field::<i64>(&response, "maxOffset")? {
@@ -105,22 +85,16 @@ impl Group {
 
     /// The offset of the parent's group as a member has it, or 0 without one.
     pub(super) fn lite_offset(&self, broker: &str, lite: Lite<'_>) -> anyhow::Result<i64> {
-        let header = QueryConsumerOffset {
-            consumer_group: lite.parent.into(),
-            topic: lite.queue().into(),
-            queue_id: 0,
-            set_zero_if_not_found: Some(false),
-        };
-        let request = Command::request(request_code::QUERY_CONSUMER_OFFSET).with_header(&header);
-        let response = self.ask_member(broker, request)?;
+        let query = requests::query_offset(lite.parent, &lite.queue(), 0, Some(false));
+        // A replica that has none names its master instead.
+        let none = [
+            response_code::QUERY_NOT_FOUND,
+            response_code::SERVICE_NOT_AVAILABLE,
+        ];
+        let response = self.ask_member(broker, query, &none)?;
         match response.code {
             response_code::SUCCESS => field(&response, "offset"),
-            // A replica that has none names its master instead.
-            response_code::QUERY_NOT_FOUND | response_code::SERVICE_NOT_AVAILABLE => Ok(0),
-            code => anyhow::bail!(
-                "{broker} refused a query of an offset with code {code}: {:?}",
-                response.remark
-            ),
+            _ => Ok(0),
         }
     }
 
@@ -130,27 +104,21 @@ impl Group {
         lite: Lite<'_>,
         offset: i64,
     ) -> anyhow::Result<()> {
-        let header = UpdateConsumerOffset {
-            consumer_group: lite.parent.into(),
-            topic: lite.queue().into(),
-            queue_id: 0,
-            commit_offset: offset,
-        };
-        let request = Command::request(request_code::UPDATE_CONSUMER_OFFSET).with_header(&header);
+        let request = requests::commit_offset(lite.parent, &lite.queue(), 0, offset);
         self.ask(broker, request).map(drop)
     }
 
-    fn ask_member(&self, broker: &str, request: Command) -> anyhow::Result<Command> {
+    fn ask_member(&self, broker: &str, request: Command, also: &[i32]) -> anyhow::Result<Command> {
         let request = request.with_ext(DIRECT_FIELD, "true");
-        self.runtime.block_on(self.wire.call(broker, request))
+        self.runtime
+            .block_on(self.wire.caller.ask_allowing(broker, request, also))
     }
 }
 
 /// The records of a response, each at the offset that it has in its lite topic.
-pub(super) fn entries_of(mut rest: &[u8]) -> anyhow::Result<Vec<Entry>> {
+pub(super) fn entries_of(body: &[u8]) -> anyhow::Result<Vec<Entry>> {
     let mut entries = Vec::new();
-    while !rest.is_empty() {
-        let (record, length) = Record::decode(rest)?;
+    for record in records(body)? {
         let offset = properties::get_str(record.properties, names::INNER_MULTI_QUEUE_OFFSET);
         entries.push(Entry {
             offset: offset
@@ -158,7 +126,6 @@ pub(super) fn entries_of(mut rest: &[u8]) -> anyhow::Result<Vec<Entry>> {
                 .parse()?,
             number: number_of(record.body).filter(|_| record.verify_body().is_ok()),
         });
-        rest = &rest[length..];
     }
     Ok(entries)
 }

@@ -5,8 +5,8 @@
 use super::calls::{Entry, LIMIT, Lite, entries_of};
 use super::stage::Stage;
 use crate::poll::until;
+use crate::requests::{self, now};
 use crate::suite::fixtures::jobs::{Library, UNSIGNED};
-use crate::suite::fixtures::popping::now;
 use anyhow::{Context as _, ensure};
 use rmq_protocol::body::{LiteSubscription, LiteSubscriptionCtl};
 use rmq_protocol::header::{AckMessage, PopLiteMessage};
@@ -91,16 +91,14 @@ fn pop(lite: Lite<'_>) -> Command {
 fn acknowledgement(lite: Lite<'_>, popped: &Command, broker: &str) -> anyhow::Result<Command> {
     let field = |name: &'static str| popped.ext.get(name).context(name);
     let (time, revive) = (field("popTime")?, field("reviveQid")?);
-    Ok(
-        Command::request(request_code::ACK_MESSAGE).with_header(&AckMessage {
-            consumer_group: lite.parent.into(),
-            topic: lite.parent.into(),
-            queue_id: 0,
-            extra_info: format!("0 {time} {INVISIBLE_MILLIS} {revive} 0 {broker} 0 0").into(),
-            offset: 0,
-            lite_topic: Some(lite.name.into()),
-        }),
-    )
+    Ok(requests::ack(&AckMessage {
+        consumer_group: lite.parent.into(),
+        topic: lite.parent.into(),
+        queue_id: 0,
+        extra_info: format!("0 {time} {INVISIBLE_MILLIS} {revive} 0 {broker} 0 0").into(),
+        offset: 0,
+        lite_topic: Some(lite.name.into()),
+    }))
 }
 
 /// Both clients are official ones, behind the proxy.

@@ -3,10 +3,10 @@
 //! **Invariant:** it subscribes once, without an offset option, and is never told about a fault.
 
 use crate::poll::until;
+use crate::requests::now;
 use crate::suite::fixtures::group::Group;
 use crate::suite::fixtures::jobs::{Jobs, Library, UNSIGNED};
 use crate::suite::fixtures::load::Shared;
-use crate::suite::fixtures::popping::now;
 use crate::suite::fixtures::wire::{LITE_TOPICS, TOPIC, lite_name, lite_of};
 use anyhow::Context as _;
 use std::collections::{HashMap, HashSet};

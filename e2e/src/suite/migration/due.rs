@@ -4,11 +4,13 @@
 
 use super::messages::{GROUP, Messages};
 use super::stage::{LIMIT, Stage};
+use crate::client::Receipt;
 use crate::poll::{until, until_done, until_every};
+use crate::requests;
 use anyhow::Context as _;
 use rmq_protocol::body::MigrationPhase as Phase;
 use rmq_protocol::header::ABORT_CUT_OVER;
-use rmq_protocol::remoting::{Command, request_code as code};
+use rmq_protocol::remoting::Command;
 use rmq_types::system::retry_topic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -71,14 +73,8 @@ impl Owed {
         old.send((DUE, 0), &delay, "DELAY=1")?;
         self.bodies.insert(delay);
         let sent = old.send((FAILED, 0), &retry, "")?;
-        // The id ends with the log offset.
-        let offset = sent.ext.get("msgId").and_then(|id| id.get(16..));
-        let offset = u64::from_str_radix(offset.context("no message id")?, 16)?;
-        let send_back = Command::request(code::CONSUMER_SEND_MSG_BACK)
-            .with_ext("offset", offset.to_string())
-            .with_ext("group", GROUP)
-            .with_ext("delayLevel", "1")
-            .with_ext("maxReconsumeTimes", "16");
+        let offset = Receipt::of(&sent)?.log_offset;
+        let send_back = requests::send_back(GROUP, FAILED, offset, 1, Some(16));
         old.0.call(old.1, send_back)?;
         self.bodies.insert(retry);
         if self.is_v5 {

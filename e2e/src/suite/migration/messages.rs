@@ -1,10 +1,10 @@
 //! Single messages whose bodies name them, sent to and read from one broker of any release.
 
 use super::remote::Remote;
-use crate::requests::send_header;
-use rmq_protocol::header::{PopMessage, PullMessage, SendMessageV2};
-use rmq_protocol::message::Record;
-use rmq_protocol::remoting::{Command, request_code as code, response_code};
+use crate::client::records;
+use crate::requests::{self, now, pop_header, send_header};
+use rmq_protocol::header::{PopMessage, SendMessageV2};
+use rmq_protocol::remoting::{Command, response_code};
 
 pub(super) const GROUP: &str = "reader";
 
@@ -25,16 +25,15 @@ impl Messages<'_> {
             properties: Some(text.into()),
             ..send_header(topic, queue)
         };
-        let request = Command::request(code::SEND_MESSAGE_V2).with_header(&header);
-        self.0.call(self.1, request.with_body(body.to_owned()))
+        self.0
+            .call(self.1, requests::send(&header, body.to_owned()))
     }
 
     /// All of a queue that begins at 0.
     pub(super) fn read(self, topic: &str, queue: i32) -> anyhow::Result<Vec<String>> {
         let mut all = Vec::new();
         loop {
-            let header = PullMessage::of_all(GROUP, topic, queue, all.len() as i64, 32);
-            let more = self.bodies(Command::request(code::PULL_MESSAGE).with_header(&header))?;
+            let more = self.bodies(requests::pull(GROUP, topic, queue, all.len() as i64, 32))?;
             if more.is_empty() {
                 return Ok(all);
             }
@@ -50,23 +49,13 @@ impl Messages<'_> {
         order: bool,
     ) -> anyhow::Result<Option<String>> {
         let header = PopMessage {
-            consumer_group: GROUP.into(),
-            topic: topic.into(),
-            queue_id: -1,
             max_msg_nums: 1,
-            invisible_time,
-            poll_time: 0,
             // Java refuses a pop that is half a second old.
-            born_time: jiff::Timestamp::now().as_millisecond() + 60_000,
-            init_mode: 0,
-            exp_type: None,
-            exp: None,
+            born_time: now() + 60_000,
             order,
-            attempt_id: None,
+            ..pop_header(GROUP, topic, invisible_time)
         };
-        Ok(self
-            .bodies(Command::request(code::POP_MESSAGE).with_header(&header))?
-            .pop())
+        Ok(self.bodies(requests::pop(&header))?.pop())
     }
 
     fn bodies(self, request: Command) -> anyhow::Result<Vec<String>> {
@@ -80,12 +69,9 @@ impl Messages<'_> {
             expected.contains(&response.code),
             "a read failed: {response:?}"
         );
-        let (mut rest, mut bodies) = (&response.body[..], Vec::new());
-        while !rest.is_empty() {
-            let (record, length) = Record::decode(rest)?;
-            bodies.push(String::from_utf8_lossy(record.body).into_owned());
-            rest = &rest[length..];
-        }
-        Ok(bodies)
+        let records = records(&response.body)?.into_iter();
+        Ok(records
+            .map(|it| String::from_utf8_lossy(it.body).into_owned())
+            .collect())
     }
 }

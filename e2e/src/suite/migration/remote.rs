@@ -2,13 +2,14 @@
 //!
 //! **Invariant:** only codes that 4.5 knows go to a Java server, which does not respond to others.
 
+use crate::client::Caller;
 use crate::poll::patience;
-use crate::requests::send_header;
+use crate::requests::{self, send_header, topic_header};
 use anyhow::Context as _;
-use rmq_net::{Client, ClientOptions, ClientSecurity};
+use rmq_net::ClientSecurity;
 use rmq_protocol::body::{ClusterInfo, MigrationStatus, TopicRouteData};
-use rmq_protocol::header::GET_MIGRATION_STATUS;
-use rmq_protocol::remoting::{Command, request_code as code, response_code};
+use rmq_protocol::header::{CreateTopic, GET_MIGRATION_STATUS};
+use rmq_protocol::remoting::{Command, request_code as code};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
@@ -22,26 +23,22 @@ const BALLAST_BYTES: usize = 4096;
 const BALLAST_SENDERS: usize = 8;
 
 pub(crate) struct Remote {
-    client: Client,
+    caller: Caller,
     pub(super) runtime: Runtime,
 }
 
 impl Remote {
     pub(crate) fn new(security: ClientSecurity) -> anyhow::Result<Self> {
-        let options = ClientOptions {
-            security,
-            ..ClientOptions::default()
-        };
         let mut runtime = Builder::new_multi_thread();
         Ok(Self {
-            client: Client::new(options),
+            caller: Caller::secured(security, REQUEST * patience()),
             runtime: runtime.worker_threads(1).enable_all().build()?,
         })
     }
 
     /// Fails unless the response is a success.
     pub(super) fn call(&self, address: &str, request: Command) -> anyhow::Result<Command> {
-        self.runtime.block_on(call(&self.client, address, request))
+        self.runtime.block_on(self.caller.ask(address, request))
     }
 
     pub(crate) fn create_topic(&self, broker: &str, topic: &str) -> anyhow::Result<()> {
@@ -55,15 +52,10 @@ impl Remote {
         queues: i32,
         perm: i32,
     ) -> anyhow::Result<()> {
-        let request = Command::request(code::UPDATE_AND_CREATE_TOPIC)
-            .with_ext("topic", topic)
-            .with_ext("defaultTopic", "TBW102")
-            .with_ext("readQueueNums", queues.to_string())
-            .with_ext("writeQueueNums", queues.to_string())
-            .with_ext("perm", perm.to_string())
-            .with_ext("topicFilterType", "SINGLE_TAG")
-            .with_ext("topicSysFlag", "0")
-            .with_ext("order", "false");
+        let request = requests::create_topic(&CreateTopic {
+            perm,
+            ..topic_header(topic, queues)
+        });
         self.call(broker, request).map(drop)
     }
 
@@ -74,19 +66,18 @@ impl Remote {
 
     /// Returns the response, whatever its code.
     pub(super) fn exchange(&self, address: &str, request: Command) -> anyhow::Result<Command> {
-        Ok(self
-            .runtime
-            .block_on(self.client.call(address, request, REQUEST * patience()))?)
+        self.runtime.block_on(self.caller.call(address, request))
     }
 
     /// Makes a broker's log longer by at least so many MiB.
     pub(super) fn add_ballast(&self, broker: &str, mebibytes: usize) -> anyhow::Result<()> {
         let each = (mebibytes << 20) / BALLAST_BYTES / BALLAST_SENDERS;
         let sender = |_| {
-            let (client, broker) = (self.client.clone(), broker.to_owned());
+            let caller = self.caller.clone();
+            let broker = broker.to_owned();
             async move {
                 for _ in 0..each {
-                    call(&client, &broker, ballast()).await?;
+                    caller.ask(&broker, ballast()).await?;
                 }
                 anyhow::Ok(())
             }
@@ -138,7 +129,7 @@ impl Remote {
 
     /// The groups to which producers send a topic's messages.
     pub(super) fn writable(&self, name_server: &str, topic: &str) -> anyhow::Result<Vec<String>> {
-        let request = Command::request(code::GET_ROUTEINFO_BY_TOPIC).with_ext("topic", topic);
+        let request = requests::route(topic);
         let route = TopicRouteData::from_json(&self.call(name_server, request)?.body)?;
         let open = route.queue_datas.into_iter().filter(|it| it.perm & 2 != 0);
         let mut groups: Vec<_> = open.map(|queues| queues.broker_name).collect();
@@ -149,19 +140,5 @@ impl Remote {
 
 /// A send to [`BALLAST`].
 pub(super) fn ballast() -> Command {
-    Command::request(code::SEND_MESSAGE_V2)
-        .with_header(&send_header(BALLAST, 0))
-        .with_body(vec![b'.'; BALLAST_BYTES])
-}
-
-async fn call(client: &Client, address: &str, request: Command) -> anyhow::Result<Command> {
-    let asked = request.code;
-    let response = client.call(address, request, REQUEST * patience()).await?;
-    anyhow::ensure!(
-        response.code == response_code::SUCCESS,
-        "{address} responded to request {asked} with code {}: {}",
-        response.code,
-        response.remark.unwrap_or_default()
-    );
-    Ok(response)
+    requests::send(&send_header(BALLAST, 0), vec![b'.'; BALLAST_BYTES])
 }

@@ -5,19 +5,20 @@
 use super::old::Server;
 use super::remote::BALLAST;
 use super::stage::{GROUPS, LIMIT, ORDERED, Stage};
+use crate::client::field;
 use crate::poll::until_done;
 use crate::ports;
 use crate::process::End;
+use crate::requests;
 use crate::suite::fixtures::group::Role;
 use crate::suite::unnoticed::{AFTERMATH, ROUTE_REFRESH};
 use anyhow::Context as _;
-use rmq_protocol::remoting::{Command, request_code as code};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-const BOOKMARK: &str = "77";
+const BOOKMARK: i64 = 77;
 
 pub(super) fn convert(stage: &mut Stage) -> anyhow::Result<String> {
     let mut members = start_dledger(stage)?;
@@ -27,7 +28,7 @@ pub(super) fn convert(stage: &mut Stage) -> anyhow::Result<String> {
         stage.remote.add_ballast(&leader, 3)?;
         Ok(leader)
     })?;
-    let commit = offset_request(code::UPDATE_CONSUMER_OFFSET).with_ext("commitOffset", BOOKMARK);
+    let commit = requests::commit_offset("bookmark", BALLAST, 0, BOOKMARK);
     stage.remote.call(&leader, commit)?;
     stage.stop(stage.load()?)?;
     // A conversion does not carry open transactions.
@@ -53,10 +54,10 @@ pub(super) fn convert(stage: &mut Stage) -> anyhow::Result<String> {
         .no_send_failed()
         .and(reports[1].nothing_lost_or_reordered());
     let figures = figures.with_context(|| applications.logs())?;
-    let query = offset_request(code::QUERY_CONSUMER_OFFSET);
+    let query = requests::query_offset("bookmark", BALLAST, 0, None);
     let kept = stage.remote.call(&stage.routed(0)?, query)?;
-    let kept = kept.ext.get("offset");
-    anyhow::ensure!(kept == Some(BOOKMARK), "the consumer offset is {kept:?}");
+    let kept: i64 = field(&kept, "offset")?;
+    anyhow::ensure!(kept == BOOKMARK, "the consumer offset is {kept}");
     applications.discard_logs()?;
     Ok(format!("{figures}\n{}", stage.judge()?))
 }
@@ -76,13 +77,6 @@ fn start_dledger(stage: &Stage) -> anyhow::Result<Vec<Server>> {
         member.start().map(|()| member)
     };
     (0..3).map(start).collect()
-}
-
-fn offset_request(code: i32) -> Command {
-    Command::request(code)
-        .with_ext("consumerGroup", "bookmark")
-        .with_ext("topic", BALLAST)
-        .with_ext("queueId", "0")
 }
 
 fn serve_converted(stage: &mut Stage, source: &Path) -> anyhow::Result<()> {

@@ -2,20 +2,19 @@
 //!
 //! **Invariant:** the cluster's folder stays unless the test ends well. A list is given as the queues of each group.
 
+use crate::client::{Caller, records};
 use crate::cluster::{Cluster, program};
 use crate::poll::{until, until_done, until_every};
 use crate::report::BrokerReport;
+use crate::requests;
 use crate::suite::fixtures::group::Group;
 use crate::suite::unnoticed::{Applications, Endpoints};
 use anyhow::Context as _;
 use rmq_admin::{
     OrderError, OrderPhase, OrderStatus, QueueCounts, Scope, TOOLS_GROUP, TopicChange,
 };
-use rmq_net::{Client, ClientOptions};
-use rmq_protocol::header::PullMessage;
-use rmq_protocol::message::Record;
 use rmq_protocol::order::{ATTRIBUTE, OrderPlan, OrderReport, SYNC_ORDER};
-use rmq_protocol::remoting::{Command, request_code};
+use rmq_protocol::remoting::Command;
 use rmq_types::TopicName;
 use rustix::process::Signal;
 use serde_json::json;
@@ -31,7 +30,7 @@ const POLL: Duration = Duration::from_millis(500);
 const MANIFEST: &str = "order.yaml";
 
 pub(super) struct Stage {
-    client: Client,
+    caller: Caller,
     pub(super) group: Group,
     topics: &'static [&'static str],
 }
@@ -77,7 +76,7 @@ impl Stage {
         cluster.keep_data();
         eprintln!("logs and data: {}", cluster.root().display());
         Ok(Self {
-            client: Client::new(ClientOptions::default()),
+            caller: Caller::new(LIMIT),
             group: Group::of(cluster, binary.to_owned())?,
             topics,
         })
@@ -251,10 +250,9 @@ impl Stage {
     }
 
     fn call(&self, address: &str, request: Command) -> anyhow::Result<Command> {
-        Ok(self
-            .group
+        self.group
             .runtime
-            .block_on(self.client.call(address, request, LIMIT))?)
+            .block_on(self.caller.call(address, request))
     }
 
     /// Closing takes too short a time to hit. So this freezes one master, and hands the leader the plan that it would
@@ -312,19 +310,13 @@ impl Stage {
     fn numbers_in(&self, master: &str, topic: &str, queue: i32) -> anyhow::Result<Vec<u64>> {
         let mut numbers = Vec::new();
         loop {
-            let header = PullMessage::of_all(TOOLS_GROUP, topic, queue, numbers.len() as i64, 256);
-            let response = self.call(
-                master,
-                Command::request(request_code::PULL_MESSAGE).with_header(&header),
-            )?;
-            let mut rest: &[u8] = &response.body;
-            if rest.is_empty() {
+            let pull = requests::pull(TOOLS_GROUP, topic, queue, numbers.len() as i64, 256);
+            let response = self.call(master, pull)?;
+            if response.body.is_empty() {
                 return Ok(numbers);
             }
-            while !rest.is_empty() {
-                let (record, length) = Record::decode(rest)?;
+            for record in records(&response.body)? {
                 numbers.push(str::from_utf8(record.body)?.parse()?);
-                rest = &rest[length..];
             }
         }
     }

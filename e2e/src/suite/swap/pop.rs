@@ -6,7 +6,8 @@
 
 use super::{BROKER, By, Folder};
 use crate::process::End;
-use crate::suite::fixtures::popping::{Popper, now};
+use crate::requests::now;
+use crate::suite::fixtures::popping::Popper;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

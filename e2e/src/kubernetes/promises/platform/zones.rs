@@ -4,8 +4,9 @@ use super::super::replicas::{Group, kill};
 use super::{call_broker, items, text};
 use crate::kubernetes::Found;
 use crate::kubernetes::rocketmq::{CHANGE, RocketMq, SPREAD, condition, message};
+use crate::requests;
 use anyhow::{Context as _, ensure};
-use rmq_protocol::remoting::{Command, request_code};
+use rmq_protocol::remoting::Command;
 use serde_json::{Value, json};
 
 const LABEL: &str = "topology.kubernetes.io/zone";
@@ -109,23 +110,7 @@ fn in_zones(group: &Group<'_>) -> Found {
 
 /// A pull as the Java client sends it when `ROCKETMQ_ZONE` is set.
 fn pull(topic: &str, zone: &str) -> Command {
-    let pull = Command::request(request_code::PULL_MESSAGE)
-        .with_ext("__ZONE_NAME", zone.to_owned())
-        .with_ext("topic", topic.to_owned())
-        .with_ext("consumerGroup", "zoned")
-        .with_ext("subscription", "*")
-        .with_ext("sysFlag", "4")
-        .with_ext("maxMsgNums", "1");
-    let zeros = [
-        "queueId",
-        "queueOffset",
-        "commitOffset",
-        "suspendTimeoutMillis",
-        "subVersion",
-    ];
-    zeros
-        .into_iter()
-        .fold(pull, |pull, field| pull.with_ext(field, "0"))
+    requests::pull("zoned", topic, 0, 0, 1).with_ext("__ZONE_NAME", zone.to_owned())
 }
 
 fn suggestion(cluster: &RocketMq<'_>, pod: &str, pull: Command) -> anyhow::Result<String> {

@@ -3,12 +3,11 @@
 //! **Invariant:** a body begins with `QUEUE/OFFSET.` and compresses about 2:1. A pull is served by the member that
 //! gets it, and fails unless it brings the next messages of its queue.
 
-use crate::requests::send_header;
+use crate::client::{Caller, records};
+use crate::requests::{self, Batch, send_header};
 use anyhow::Context as _;
-use rmq_net::{Client, ClientOptions};
-use rmq_protocol::header::{DIRECT_FIELD, PULL_SUSPEND, PullMessage, SendMessageV2};
-use rmq_protocol::message::{BatchItem, Record, batch};
-use rmq_protocol::remoting::{Command, request_code, response_code};
+use rmq_protocol::header::{DIRECT_FIELD, PULL_SUSPEND, PullMessage};
+use rmq_protocol::remoting::{Command, response_code};
 use rmq_testing::Chance;
 use std::time::{Duration, Instant};
 
@@ -50,7 +49,7 @@ impl Feed {
         let (queue, first) = (self.batches % self.queues, self.length());
         self.batches += 1;
         let mut chance = Chance::spread(self.batches);
-        let mut items = Vec::new();
+        let mut batch = Batch::default();
         for offset in first..first + BATCH {
             let mut body = format!("{queue}/{offset}.").into_bytes();
             while body.len() < self.body_bytes / 2 {
@@ -59,27 +58,16 @@ impl Feed {
             body.resize(self.body_bytes, b'-');
             let tag = ["even", "odd"][offset as usize % 2];
             let properties = format!("TAGS\u{1}{tag}\u{2}n\u{1}{offset}\u{2}");
-            let item = BatchItem {
-                flag: 0,
-                body: &body,
-                properties: properties.as_bytes(),
-            };
-            batch::push(&mut items, &item);
+            batch.add(&body, properties.as_bytes());
         }
-        let header = SendMessageV2 {
-            batch: true,
-            ..send_header(self.topic, queue as i32)
-        };
-        Command::request(request_code::SEND_BATCH_MESSAGE)
-            .with_header(&header)
-            .with_body(items)
+        batch.send(send_header(self.topic, queue as i32))
     }
 }
 
 /// A connection to one member, which is driven by the thread that calls.
 #[derive(Debug)]
 pub struct Link {
-    client: Client,
+    caller: Caller,
     address: String,
     runtime: tokio::runtime::Runtime,
 }
@@ -88,7 +76,7 @@ impl Link {
     pub fn to(address: &str) -> anyhow::Result<Self> {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         Ok(Self {
-            client: Client::new(ClientOptions::default()),
+            caller: Caller::new(REQUEST),
             address: address.to_owned(),
             runtime: runtime.enable_all().build()?,
         })
@@ -96,17 +84,8 @@ impl Link {
 
     /// The response to a request that must succeed.
     pub(super) fn ask(&self, request: Command) -> anyhow::Result<Command> {
-        let code = request.code;
-        let call = self.client.call(&self.address, request, REQUEST);
-        let response = self.runtime.block_on(call)?;
-        anyhow::ensure!(
-            response.code == response_code::SUCCESS,
-            "{} responded to request {code} with {}: {}",
-            self.address,
-            response.code,
-            response.remark.unwrap_or_default()
-        );
-        Ok(response)
+        self.runtime
+            .block_on(self.caller.ask(&self.address, request))
     }
 
     /// Sends so many batches, to the queues in turn.
@@ -132,7 +111,7 @@ impl Link {
         self.runtime.block_on(async {
             let reader = |queue| {
                 let reader = Reader {
-                    client: self.client.clone(),
+                    caller: self.caller.clone(),
                     address: self.address.clone(),
                     topic: feed.topic,
                     queue,
@@ -146,7 +125,7 @@ impl Link {
 }
 
 struct Reader {
-    client: Client,
+    caller: Caller,
     address: String,
     topic: &'static str,
     queue: u64,
@@ -178,10 +157,8 @@ impl Reader {
         let mut header = PullMessage::of_all("feed", self.topic, queue, offset, PULL_MESSAGES);
         header.sys_flag |= PULL_SUSPEND;
         header.suspend_timeout_millis = HOLD_MILLIS;
-        let request = Command::request(request_code::PULL_MESSAGE)
-            .with_header(&header)
-            .with_ext(DIRECT_FIELD, "true");
-        let response = self.client.call(&self.address, request, REQUEST).await?;
+        let request = requests::pull_with(&header).with_ext(DIRECT_FIELD, "true");
+        let response = self.caller.call(&self.address, request).await?;
         match response.code {
             response_code::SUCCESS => {}
             response_code::PULL_NOT_FOUND | response_code::PULL_RETRY_IMMEDIATELY => {
@@ -189,16 +166,15 @@ impl Reader {
             }
             code => anyhow::bail!("code {code}: {:?}, {:?}", response.remark, response.ext),
         }
-        let (mut rest, mut next): (&[u8], _) = (&response.body, from);
-        while !rest.is_empty() {
-            let (record, size) = Record::decode(rest)?;
+        let mut next = from;
+        for record in records(&response.body)? {
             let label = format!("{queue}/{next}.");
             anyhow::ensure!(
                 record.queue_offset == next as i64 && record.body.starts_with(label.as_bytes()),
                 "the message at offset {} came in place of {label}",
                 record.queue_offset
             );
-            (rest, next) = (rest.get(size..).unwrap_or_default(), next + 1);
+            next += 1;
         }
         Ok((next - from, response.body.len() as u64))
     }

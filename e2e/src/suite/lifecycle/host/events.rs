@@ -3,14 +3,13 @@
 //! **Invariant:** only a member deletes from its volume. Time passes because files get an earlier modification time,
 //! or because a live key is lowered for a while.
 
-use super::super::clients::request;
 use super::super::play::LIMIT;
 use super::manifest::{FILE_BYTES, PADDING};
 use super::site::Site;
 use crate::cluster::signal;
 use crate::poll::{until, until_done, until_every};
 use crate::report::BrokerReport;
-use crate::requests::send_header;
+use crate::requests::{self, send_header};
 use crate::suite::archive::lab::find_logs;
 use crate::suite::archive::retention::aging::{backdate, log_files, log_start};
 use crate::suite::fixtures::delivery::DELETION;
@@ -44,10 +43,8 @@ impl Site {
     pub(super) fn pad(&self, bytes: usize) -> anyhow::Result<()> {
         until_done(LIMIT, "a send to every group", || {
             self.masters()?.iter().try_for_each(|master| {
-                let send = request(request_code::SEND_MESSAGE_V2, &send_header(PADDING, 0));
-                self.clients
-                    .ask(master, send.with_body(vec![b'.'; bytes]), &[])
-                    .map(drop)
+                let send = requests::send(&send_header(PADDING, 0), vec![b'.'; bytes]);
+                self.clients.ask(master, send, &[]).map(drop)
             })
         })
     }

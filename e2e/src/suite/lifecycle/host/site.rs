@@ -9,7 +9,7 @@ use crate::access::ROOT;
 use crate::poll::until_done;
 use crate::process::{End, Process};
 use crate::report::ClusterReport;
-use crate::suite::fixtures::popping::now;
+use crate::requests::now;
 use anyhow::Context as _;
 use rmq_admin::{AdminClient, AdminOptions, ConfigMap};
 use rmq_net::{ClientOptions, ClientSecurity};

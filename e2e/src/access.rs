@@ -26,6 +26,11 @@ pub const APPLICATION: Login = Login {
     password: "password-of-application",
 };
 
+/// The password that tests give a user.
+pub fn password_of(user: &str) -> String {
+    format!("password-of-{user}")
+}
+
 impl Login {
     /// The binary under test, signing as this user.
     pub fn rocketmq(self) -> anyhow::Result<Command> {

@@ -3,6 +3,12 @@
 //! **Invariant:** ports are free ones, data is in a folder of its own that goes with the fixture,
 //! and only the `rocketmq up` process is this fixture's child: the roles are its children.
 
+mod builder;
+pub mod manifest;
+
+pub use builder::Builder;
+pub(crate) use builder::await_json;
+
 use crate::poll::until_every;
 use crate::process::{End, Process};
 use crate::report::ClusterReport;
@@ -11,10 +17,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-const START: Duration = Duration::from_mins(1);
 const QUICKLY: Duration = Duration::from_millis(1);
 const RESTART: Duration = Duration::from_secs(90);
 
@@ -24,67 +28,24 @@ pub struct Cluster {
     up: Process,
     report: ClusterReport,
     broker_pid: u32,
+    manifest: String,
     data: tempfile::TempDir,
 }
 
 impl Cluster {
     /// Starts `examples/quickstart.yaml` and waits until all is ready.
     pub fn up() -> anyhow::Result<Self> {
-        Self::up_manifest(&project_root().join("examples/quickstart.yaml"))
+        Self::builder(manifest::example("quickstart.yaml")?).start()
     }
 
-    /// Starts a manifest and waits until all is ready.
-    pub fn up_manifest(manifest: &Path) -> anyhow::Result<Self> {
-        Self::up_with(manifest, &[])
+    /// Prepares a cluster of this [manifest].
+    pub fn builder(manifest: impl Into<String>) -> Builder {
+        Builder::new(manifest.into())
     }
 
-    /// Starts a manifest with more arguments of `rocketmq up`.
-    pub(crate) fn up_with(manifest: &Path, arguments: &[&str]) -> anyhow::Result<Self> {
-        let data = tempfile::tempdir().context("no temporary folder")?;
-        Self::up_in(data, &program()?, manifest, arguments)
-    }
-
-    /// Runs `up` of this binary in a folder that may hold the data of an earlier run. A start that
-    /// fails keeps the folder.
-    pub fn up_in(
-        data: tempfile::TempDir,
-        binary: &Path,
-        manifest: &Path,
-        arguments: &[&str],
-    ) -> anyhow::Result<Self> {
-        Self::up_by(Command::new(binary), data, manifest, arguments)
-    }
-
-    /// As [`Self::up_in`], for a binary with an environment, which the roles inherit.
-    pub(crate) fn up_by(
-        mut command: Command,
-        mut data: tempfile::TempDir,
-        manifest: &Path,
-        arguments: &[&str],
-    ) -> anyhow::Result<Self> {
-        let manifest = crate::variant::manifest(manifest, data.path())?;
-        data.disable_cleanup(true);
-        command
-            .arg("up")
-            .arg(manifest)
-            .args(arguments)
-            .args(["--ports", "free", "-o", "json", "--data"])
-            .arg(data.path().join("cluster"));
-        let mut up = Process::start("rocketmq up", command, &data.path().join("up.log"))?;
-        let line = up.wait_for_line(START, "line that says what runs", |line| {
-            line.starts_with('{').then(|| line.to_owned())
-        });
-        let line = line.with_context(|| format!("logs and data: {}", data.path().display()))?;
-        data.disable_cleanup(false);
-        let report: ClusterReport =
-            serde_json::from_str(&line).with_context(|| format!("cannot read {line}"))?;
-        let master = report.brokers.first().context("a cluster without broker")?;
-        Ok(Self {
-            broker_pid: master.pid,
-            up,
-            report,
-            data,
-        })
+    /// Its manifest, without what the test has drawn.
+    pub(crate) fn manifest(&self) -> &str {
+        &self.manifest
     }
 
     /// Stops the cluster as Ctrl-C does, and returns its folder.

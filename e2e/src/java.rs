@@ -7,8 +7,9 @@ mod release;
 
 pub(crate) use release::Release;
 
-use crate::cluster::{program, project_root};
+use crate::cluster::project_root;
 use crate::process::{End, Process};
+use crate::server::Server;
 use crate::{maven, ports};
 use anyhow::Context as _;
 use std::path::{Path, PathBuf};
@@ -193,19 +194,8 @@ impl JavaServer {
 
     /// Starts a gateway of ours in the place of Java's.
     pub(crate) fn start_our_gateway(&mut self) -> anyhow::Result<()> {
-        let (folder, port) = (self.folder.path(), ports::free()?);
-        let (conf, address) = (folder.join("proxy.json"), format!("127.0.0.1:{port}"));
-        let settings = serde_json::json!({ "remotingListenPort": port - 1 });
-        std::fs::write(&conf, settings.to_string())?;
-        let mut command = Command::new(program()?);
-        command
-            .args(["proxy", "--ready-line", "-n", &self.name_server])
-            .args(["--listen", &address, "--http", "127.0.0.1:0"])
-            .args(["-c", path_text(&conf)?, "--data"])
-            .arg(folder.join("proxy"));
-        let mut process = Process::start("gateway", command, &folder.join("proxy.err"))?;
-        process.wait_for_line(START, "ready line", |_| Some(()))?;
-        self.gateway = Some((process.disposable(), address));
+        let proxy = Server::proxy(self.folder.path(), &self.name_server, &[])?;
+        self.gateway = Some((proxy.process, proxy.address));
         Ok(())
     }
 

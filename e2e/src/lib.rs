@@ -21,6 +21,7 @@ pub mod process;
 mod prometheus;
 mod report;
 pub mod requests;
+pub mod server;
 pub mod suite;
 mod target;
 mod tutorial;

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** only the fields that tests use are read; more may come.
 
+use anyhow::Context as _;
 use serde::Deserialize;
 
 /// What runs and where.
@@ -20,6 +21,12 @@ pub struct ClusterReport {
     /// The gateways.
     #[serde(default)]
     pub proxies: Vec<ProxyReport>,
+}
+
+impl ClusterReport {
+    pub(crate) fn parse(line: &str) -> anyhow::Result<Self> {
+        serde_json::from_str(line).with_context(|| format!("cannot read {line}"))
+    }
 }
 
 /// A NameServer.

@@ -8,7 +8,6 @@ use rmq_admin::ConfigMap;
 use rmq_testing::{Flush, Variant};
 use serde_json::Value;
 use std::cell::Cell;
-use std::path::{Path, PathBuf};
 
 const THREADS_KEY: &str = "serverSelectorThreads";
 const FLUSH_KEY: &str = "flushDiskType";
@@ -53,23 +52,20 @@ pub(crate) fn set_in_spec(variant: Variant, spec: &mut Value) {
     };
 }
 
-/// The manifest to run: a copy in `folder` that has the draw, or without a draw the original.
-pub(crate) fn manifest(original: &Path, folder: &Path) -> anyhow::Result<PathBuf> {
+/// The text of a manifest with the draw.
+pub(crate) fn manifest(original: &str) -> anyhow::Result<String> {
     let Some(variant) = for_brokers() else {
         return Ok(original.to_owned());
     };
-    let unreadable = || format!("cannot read {}", original.display());
-    let text = std::fs::read_to_string(original).with_context(unreadable)?;
-    let mut objects: Vec<Value> = serde_saphyr::from_multiple(&text).with_context(unreadable)?;
+    let objects = serde_saphyr::from_multiple(original);
+    let mut objects: Vec<Value> = objects.with_context(|| format!("cannot read {original}"))?;
     let cluster = objects
         .iter_mut()
         .find(|it| it["kind"] == "RocketMQCluster");
     let cluster = cluster.context("the manifest has no RocketMQCluster")?;
     set_in_spec(variant, &mut cluster["spec"]);
     let documents: Vec<_> = objects.iter().map(Value::to_string).collect();
-    let copy = folder.join("drawn.yaml");
-    std::fs::write(&copy, documents.join("\n---\n"))?;
-    Ok(copy)
+    Ok(documents.join("\n---\n"))
 }
 
 /// The text of a `broker.conf` with the draw.

@@ -15,6 +15,7 @@ use rmq_e2e::poll::until_every;
 use rmq_e2e::ports;
 use rmq_e2e::process::{End, Process};
 use rmq_e2e::requests::{self, send_header};
+use rmq_e2e::server::Server;
 use rmq_net::ClientSecurity;
 use rmq_protocol::header::SendMessageV2;
 use rmq_protocol::remoting;
@@ -106,7 +107,10 @@ impl<'a> Alone<'a> {
     ) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir().context("no temporary folder")?;
         let (name_server, its_address) = match side {
-            Side::Ours | Side::Binary(_) => our_name_server(folder.path())?,
+            Side::Ours | Side::Binary(_) => {
+                let server = Server::name_server(folder.path())?;
+                (server.process, server.address)
+            }
             Side::Java(tools) => java::start_name_server(tools, folder.path())?,
         };
         let (port, store) = (ports::free()?, folder.path().join("store"));
@@ -186,18 +190,6 @@ impl<'a> Alone<'a> {
         self.broker = launch(self.side, self.folder(), limit)?;
         self.log_end().map(drop)
     }
-}
-
-fn our_name_server(folder: &Path) -> anyhow::Result<(Process, String)> {
-    let address = format!("127.0.0.1:{}", ports::free()?);
-    let mut command = Command::new(program()?);
-    command
-        .args(["namesrv", "--ready-line", "--listen", &address])
-        .args(["--http", "127.0.0.1:0", "--data"])
-        .arg(folder.join("namesrv"));
-    let mut process = Process::start("our NameServer", command, &folder.join("namesrv.err"))?;
-    process.wait_for_line(START, "ready line", |_| Some(()))?;
-    Ok((process.disposable(), address))
 }
 
 /// Starts a broker and waits for nothing.

@@ -8,10 +8,10 @@ use crate::results::{Figure, Row};
 use crate::row::Goal;
 use crate::turns::{bench, fill};
 use anyhow::Context as _;
-use rmq_e2e::cluster::{Cluster, program};
+use rmq_e2e::cluster::{Cluster, manifest, program};
 use rmq_e2e::poll::until_done;
 use rmq_e2e::suite::baseline_binary;
-use rmq_e2e::suite::durability::rig::{LIMIT, manifest};
+use rmq_e2e::suite::durability::rig::LIMIT;
 use rmq_e2e::suite::fixtures::group::Group;
 use rmq_e2e::suite::fixtures::load::Shared;
 use rmq_e2e::suite::fixtures::run::Run;
@@ -74,10 +74,11 @@ fn paced(options: &Options, group: &Group) -> anyhow::Result<String> {
 
 /// A group of three with default settings.
 pub(crate) fn start(binary: &Path) -> anyhow::Result<Group> {
-    let root = tempfile::tempdir().context("no temporary folder")?;
-    let path = root.path().join("manifest.yaml");
-    std::fs::write(&path, manifest("brokers: {groups: 1, replicasPerGroup: 2}"))?;
-    let cluster = Cluster::up_in(root, binary, &path, &["--restart-wait-max", "1"])?;
+    let manifest = manifest::cluster("durable", "brokers: {groups: 1, replicasPerGroup: 2}");
+    let cluster = Cluster::builder(manifest)
+        .binary(binary)
+        .restart_within(1)
+        .start()?;
     let group = Group::of(cluster, binary.to_owned())?;
     group.create_topic()?;
     Ok(group)

@@ -6,18 +6,14 @@
 use crate::options::{Options, System};
 use crate::results::{Figure, Figures, Row, Series};
 use anyhow::Context as _;
-use rmq_e2e::cluster::program;
 use rmq_e2e::java::{JavaTools, start_gateway};
 use rmq_e2e::poll::until_done;
-use rmq_e2e::ports;
 use rmq_e2e::process::{End, Process};
+use rmq_e2e::server::Server;
 use rmq_e2e::suite::fixtures::group::{Processes as _, Role};
 use rmq_e2e::suite::fixtures::trio::{CLUSTER, Keys, Setup, Trio};
 use rmq_e2e::suite::unnoticed::events::{self, Servers};
 use rmq_e2e::suite::unnoticed::{Applications, Endpoints, Ours, now};
-use std::net::TcpStream;
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 const IN_SYNC: Duration = Duration::from_secs(90);
@@ -113,7 +109,10 @@ impl Cluster {
         let name_servers = nodes.addresses(Role::NameServer).join(";");
         let (process, proxy) = match &java {
             Some(tools) => start_gateway(tools, nodes.folder.path(), &name_servers, CLUSTER)?,
-            None => start_proxy(nodes.folder.path(), &name_servers)?,
+            None => {
+                let proxy = Server::proxy(nodes.folder.path(), &name_servers, &[])?;
+                (proxy.process, proxy.address)
+            }
         };
         let mut load = start_clients(&Endpoints {
             name_servers,
@@ -130,18 +129,6 @@ impl Cluster {
         };
         Ok((cluster, load))
     }
-}
-
-/// Returns our proxy and its address.
-fn start_proxy(folder: &Path, name_servers: &str) -> anyhow::Result<(Process, String)> {
-    let address = format!("127.0.0.1:{}", ports::free()?);
-    let mut command = Command::new(program()?);
-    command.args(["proxy", "-n", name_servers, "--listen", &address]);
-    command.args(["--http", "127.0.0.1:0", "--data"]);
-    command.arg(folder.join("proxy"));
-    let process = Process::start("proxy", command, &folder.join("proxy.log"))?;
-    until_done(IN_SYNC, "the proxy", || Ok(TcpStream::connect(&address)?))?;
-    Ok((process, address))
 }
 
 impl Servers for Cluster {

@@ -8,7 +8,7 @@ use crate::results::{Figure, JAVA, OURS, Row};
 use crate::turns::{CACHED_MESSAGES, Window, bench, fill, take_turns};
 use crate::{Options, jit};
 use anyhow::Context as _;
-use rmq_e2e::cluster::Cluster;
+use rmq_e2e::cluster::{Cluster, manifest};
 use rmq_e2e::java::{JavaServer, JavaTools};
 use rmq_e2e::suite::Trio;
 use std::any::Any;
@@ -289,19 +289,13 @@ fn start_ours(role: Role) -> anyhow::Result<Target> {
             return Target::master_of(Trio::start(None, &[("inSyncReplicas", "2")])?);
         }
         Role::Broker | Role::FlushingBroker => {
-            let manifest = tempfile::NamedTempFile::new().context("no temporary file")?;
             let flush = if role == Role::Broker {
                 "Async"
             } else {
                 "Sync"
             };
-            let text = format!(
-                "{{apiVersion: rocketmq.rs/v1alpha1, kind: RocketMQCluster, metadata: {{name: compared}}, spec: \
-                 {{version: 0.1.0, nameServer: {{replicas: 1}}, brokers: {{groups: 1, replicasPerGroup: 0, \
-                 flush: {flush}}}}}}}"
-            );
-            std::fs::write(&manifest, text)?;
-            Cluster::up_manifest(manifest.path())?
+            let brokers = format!("brokers: {{groups: 1, replicasPerGroup: 0, flush: {flush}}}");
+            Cluster::builder(manifest::cluster("compared", &brokers)).start()?
         }
         Role::NameServer | Role::Proxy => Cluster::up()?,
     };

@@ -7,7 +7,7 @@ use crate::Options;
 use crate::results::{EARLIER, Figure, Figures, OURS, Row};
 use crate::turns::{CACHED_MESSAGES, Turns, Window, bench, fill};
 use anyhow::Context as _;
-use rmq_e2e::cluster::{Cluster, program};
+use rmq_e2e::cluster::{Cluster, manifest, program};
 use rmq_e2e::suite::delivery_baseline_binary;
 use rmq_e2e::suite::fixtures::group::http_get;
 use std::path::PathBuf;
@@ -140,20 +140,17 @@ impl Request {
     }
 
     fn start(&self, side: &Side) -> anyhow::Result<Cluster> {
-        let data = tempfile::tempdir().context("no temporary folder")?;
-        let manifest = data.path().join("requests.yaml");
         let traces = if side.is_traced {
             ", traceOn: true"
         } else {
             ""
         };
-        let text = format!(
-            "{{apiVersion: rocketmq.rs/v1alpha1, kind: RocketMQCluster, metadata: {{name: requests}}, spec: \
-             {{version: 0.1.0, nameServer: {{replicas: 1}}, brokers: {{groups: 1, replicasPerGroup: 0, \
-             flush: Async}}, proxy: {{replicas: 1{traces}}}}}}}"
+        let fields = format!(
+            "brokers: {{groups: 1, replicasPerGroup: 0, flush: Async}}, proxy: {{replicas: 1{traces}}}"
         );
-        std::fs::write(&manifest, text)?;
-        let cluster = Cluster::up_in(data, &side.binary, &manifest, &[])?;
+        let cluster = Cluster::builder(manifest::cluster("requests", &fields))
+            .binary(&side.binary)
+            .start()?;
         if self.store == Store::Filled {
             fill(cluster.broker(), "", CACHED_MESSAGES)?;
         }

@@ -4,11 +4,10 @@
 
 use super::fixtures::jobs::{Jobs, Library, UNSIGNED};
 use super::{Case, Chosen, Outcome};
-use crate::cluster::{Cluster, project_root};
+use crate::cluster::{Cluster, manifest, project_root};
 use crate::poll::until_done;
 use crate::process::{End, output};
 use anyhow::{Context as _, ensure};
-use rmq_types::build::VERSION;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -69,17 +68,17 @@ impl Emulated {
         let binary = unpack(data.path()).with_context(|| {
             format!("cannot unpack {ARCHIVE}, which `cargo xtask test arm64::` builds")
         })?;
-        let manifest = data.path().join("manifest.yaml");
-        let text = format!(
-            "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata: {{name: arm64}}\n\
-             spec: {{version: {VERSION}, nameServer: {{replicas: 1}}, controller: {{replicas: 1}}, \
-             proxy: {{replicas: 1}}, brokers: {{groups: 1, replicasPerGroup: 2}}}}\n"
+        let manifest = manifest::cluster(
+            "arm64",
+            "controller: {replicas: 1}, proxy: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 2}",
         );
-        std::fs::write(&manifest, text)?;
         let mut up = Command::new("unshare");
         up.args(["--map-root-user", "--mount", "sh", "-ec", EMULATE, "sh"]);
         up.arg(&binary);
-        let cluster = Cluster::up_by(up, data, &manifest, &[])?;
+        let cluster = Cluster::builder(manifest)
+            .command(up)
+            .folder(data)
+            .start()?;
         let jobs = Jobs::start(
             &[Library::Java, Library::Grpc],
             &cluster.root().join("clients"),

@@ -4,7 +4,7 @@
 //! Each one gets a new cluster, so it cannot depend on what another one created.
 
 use super::{Case, Chosen};
-use crate::cluster::{Cluster, program, project_root};
+use crate::cluster::{Cluster, manifest, program, project_root};
 use crate::java::SHORT_LIVED;
 use crate::maven;
 use crate::poll::until_done;
@@ -226,7 +226,7 @@ fn python_script(script: &str, scratch: &Path) -> anyhow::Result<Command> {
 /// Runs the example of `docs/develop/lite-topics.md` on its manifest.
 fn lite_topics(scratch: &Path) -> anyhow::Result<()> {
     let mut example = python_script("lite_topics.py", scratch)?;
-    let cluster = Cluster::up_manifest(&project_root().join("examples/lite-topics.yaml"))?;
+    let cluster = Cluster::builder(manifest::example("lite-topics.yaml")?).start()?;
     let printed = output(example.env("GRPC_ADDR", cluster.gateway()))?;
     for session in ["chat-1", "chat-2"] {
         let prefix = format!("received {session}: ");

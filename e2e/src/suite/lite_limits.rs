@@ -4,7 +4,7 @@
 
 use super::{Case, clients};
 use crate::access::ROOT;
-use crate::cluster::{Cluster, program};
+use crate::cluster::Cluster;
 use crate::target::{Against, Target};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -29,14 +29,7 @@ pub(super) fn run(against: Against, only: Option<&str>, log: &Path) -> anyhow::R
 }
 
 fn start() -> anyhow::Result<Cluster> {
-    let data = tempfile::tempdir()?;
-    let passwords = data.path().join("cluster/security/users");
-    std::fs::create_dir_all(&passwords)?;
-    for user in [ROOT.user, "reader", "writer"] {
-        std::fs::write(passwords.join(user), format!("password-of-{user}"))?;
-    }
-    let manifest = data.path().join("cluster.yaml");
     let keys = serde_json::to_string(&BTreeMap::from(KEYS))?;
-    std::fs::write(&manifest, MANIFEST.replace("KEYS", &keys))?;
-    Cluster::up_in(data, &program()?, &manifest, &[])
+    let cluster = Cluster::builder(MANIFEST.replace("KEYS", &keys));
+    cluster.users([ROOT.user, "reader", "writer"]).start()
 }

@@ -4,7 +4,7 @@
 //! command. A test that fails keeps its folder.
 
 use crate::bucket::{ACCESS_KEY, Bucket, SECRET_KEY, Store};
-use crate::cluster::{Cluster, program};
+use crate::cluster::{Cluster, manifest, program};
 use crate::poll::until;
 use crate::requests::now;
 use crate::suite::fixtures::group::Group;
@@ -63,13 +63,11 @@ impl Lab {
     /// A cluster with one group of so many members, which archives every second. `more` are fields of the spec.
     pub(in crate::suite) fn manifest(&self, members: usize, more: &str) -> String {
         let (replicas, bucket) = (members - 1, self.bucket.fields());
-        format!(
-            "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata: {{name: {CLUSTER}}}\n\
-             spec: {{version: {}, nameServer: {{replicas: 1}}, archive: {{{bucket}, interval: 1s}}, \
-             brokers: {{groups: 1, replicasPerGroup: {replicas}, \
-             config: {{mappedFileSizeCommitLog: '{FILE_BYTES}'}}}}, {more}}}\n",
-            env!("CARGO_PKG_VERSION")
-        )
+        let fields = format!(
+            "archive: {{{bucket}, interval: 1s}}, brokers: {{groups: 1, replicasPerGroup: {replicas}, \
+             config: {{mappedFileSizeCommitLog: '{FILE_BYTES}'}}}}, {more}"
+        );
+        manifest::cluster(CLUSTER, &fields)
     }
 
     /// Runs `rocketmq up` in a new folder.
@@ -79,13 +77,14 @@ impl Lab {
         manifest: &str,
         more: &[&str],
     ) -> anyhow::Result<Group> {
-        let folder = self.folder(name)?;
-        let file = folder.path().join("manifest.yaml");
-        fs::write(&file, manifest)?;
-        let arguments = [&["--restart-wait-max", "1", "--no-console"], more].concat();
-        let command = self.bucket.command(program()?);
-        let mut cluster = Cluster::up_by(command, folder, &file, &arguments)?;
-        cluster.keep_data();
+        let cluster = Cluster::builder(manifest)
+            .command(self.bucket.command(program()?))
+            .folder(self.folder(name)?)
+            .restart_within(1)
+            .without_console()
+            .arguments(more)
+            .kept_on_failure()
+            .start()?;
         Group::of(cluster, program()?)
     }
 

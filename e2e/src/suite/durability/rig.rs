@@ -6,7 +6,7 @@
 use super::launcher::Launcher;
 use super::relay::Relay;
 use super::volume;
-use crate::cluster::{self, Cluster};
+use crate::cluster::{self, Cluster, manifest};
 use crate::poll::{until_done, until_every};
 use crate::suite::fixtures::group::Group;
 use crate::suite::fixtures::load::{Pace, Shared, send};
@@ -67,22 +67,16 @@ impl Shape {
         } else {
             ("", "")
         };
-        manifest(&format!(
-            "controller: {{replicas: 3, failover: {{{failover}}}}}, \
+        manifest::cluster(
+            "durable",
+            &format!(
+                "controller: {{replicas: 3, failover: {{{failover}}}}}, \
              brokers: {{groups: 1, replicasPerGroup: {replicas}, {replication}config: {{\
              mappedFileSizeCommitLog: '131072', mappedFileSizeConsumeQueue: '20000', \
              maxMessageSize: '16384', maxHashSlotNum: '1000', maxIndexNum: '20000'{timers}{keys}}}}}{fields}"
-        ))
+            ),
+        )
     }
-}
-
-/// A cluster with one NameServer and these fields of the spec.
-pub fn manifest(fields: &str) -> String {
-    format!(
-        "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata:\n  name: durable\n\
-         spec: {{version: {}, nameServer: {{replicas: 1}}, {fields}}}\n",
-        env!("CARGO_PKG_VERSION")
-    )
 }
 
 /// A running cluster.
@@ -127,18 +121,14 @@ impl Rig {
         prepare: impl FnOnce(&mut Group) -> anyhow::Result<T>,
     ) -> anyhow::Result<(Self, T)> {
         let root = tempfile::tempdir().context("no temporary folder")?;
-        fs::write(root.path().join("manifest.yaml"), manifest)?;
-        let (mut group, launcher) = up(root, binary, preload)?;
-        group.cluster.keep_data();
+        let (mut group, launcher) = up(manifest, root, binary, preload)?;
         let kept = format!("logs and data: {}", group.cluster.root().display());
         let prepared = prepare(&mut group).context(kept)?;
         let rig = Self::on(group, launcher, Arc::new(Shared::at(Pace::LIGHT)))?;
         Ok((rig, prepared))
     }
 
-    fn on(mut group: Group, launcher: Launcher, shared: Arc<Shared>) -> anyhow::Result<Self> {
-        // Until the verdict says that nobody needs it.
-        group.cluster.keep_data();
+    fn on(group: Group, launcher: Launcher, shared: Arc<Shared>) -> anyhow::Result<Self> {
         let kept = format!("logs and data: {}", group.cluster.root().display());
         let controllers = group.cluster.report().controllers.iter();
         Ok(Self {
@@ -154,8 +144,9 @@ impl Rig {
     pub(super) fn reopen(mut self, binary: &Path) -> anyhow::Result<Self> {
         self.run.stop_load()?;
         self.note("stop the cluster");
+        let manifest = self.run.group.cluster.manifest().to_owned();
         let root = self.run.group.cluster.stop()?;
-        let (group, launcher) = up(root, binary, Preload::Nothing)?;
+        let (group, launcher) = up(&manifest, root, binary, Preload::Nothing)?;
         Self::on(group, launcher, self.run.shared)
     }
 
@@ -495,15 +486,23 @@ enum Preload {
     Stalls,
 }
 
-fn up(root: TempDir, binary: &Path, preload: Preload) -> anyhow::Result<(Group, Launcher)> {
+fn up(
+    manifest: &str,
+    root: TempDir,
+    binary: &Path,
+    preload: Preload,
+) -> anyhow::Result<(Group, Launcher)> {
     let launcher = Launcher::new(root.path(), binary)?;
-    let manifest = root.path().join("manifest.yaml");
-    let arguments = ["--restart-wait-max", "1"];
     let mut command = Command::new(launcher.path());
     if preload == Preload::Stalls {
         command.env("LD_PRELOAD", launcher.build_preload()?);
     }
-    let cluster = Cluster::up_by(command, root, &manifest, &arguments)?;
+    let cluster = Cluster::builder(manifest)
+        .command(command)
+        .folder(root)
+        .restart_within(1)
+        .kept_on_failure()
+        .start()?;
     launcher.take_over()?;
     Ok((Group::of(cluster, launcher.binary())?, launcher))
 }

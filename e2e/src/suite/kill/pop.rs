@@ -138,7 +138,7 @@ async fn consume(shared: Arc<Shared>, client: Popper) {
 
 /// Kills `kills` times, each after some more messages, or `every` so long; gives the figures.
 pub(super) fn play(kills: u32, every: Option<Duration>) -> anyhow::Result<String> {
-    let (mut cluster, _folder) = up(Flush::Async)?;
+    let mut cluster = up(Flush::Async)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()

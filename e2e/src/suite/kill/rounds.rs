@@ -6,7 +6,7 @@
 use super::load::{Load, Shared};
 use super::message::{QUEUES, Queue};
 use super::wire::Wire;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, manifest};
 use crate::process::End;
 use anyhow::Context as _;
 use rmq_testing::{Chance, Flush};
@@ -45,7 +45,7 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn start(flush: Flush, seed: u64) -> anyhow::Result<Self> {
-        let (cluster, _folder) = up(flush)?;
+        let cluster = up(flush)?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -230,15 +230,10 @@ impl Run {
     }
 }
 
-/// A cluster of one broker that may be killed, and the folder of its manifest.
-pub(super) fn up(flush: Flush) -> anyhow::Result<(Cluster, tempfile::TempDir)> {
-    let folder = tempfile::tempdir().context("no temporary folder")?;
-    let manifest = folder.path().join("kill.yaml");
-    std::fs::write(&manifest, manifest_text())?;
+/// A cluster of one broker that may be killed.
+pub(super) fn up(flush: Flush) -> anyhow::Result<Cluster> {
     crate::variant::keep_flush(flush);
-    // Without it, the wait between kills would double each time.
-    let cluster = Cluster::up_with(&manifest, &["--restart-wait-max", "0"])?;
-    Ok((cluster, folder))
+    Cluster::builder(manifest_text()).restart_within(0).start()
 }
 
 /// Zeroes a log from `physical` to the end of its file, as if the disk had never got it.
@@ -262,22 +257,10 @@ fn cut_log(folder: &Path, physical: i64) -> anyhow::Result<()> {
 
 /// Files are small, so that kills also meet their ends; progress is written often.
 fn manifest_text() -> String {
-    format!(
-        "apiVersion: rocketmq.rs/v1alpha1\n\
-         kind: RocketMQCluster\n\
-         metadata: {{name: kill}}\n\
-         spec:\n\
-         \x20 version: {}\n\
-         \x20 nameServer: {{replicas: 1}}\n\
-         \x20 brokers:\n\
-         \x20   groups: 1\n\
-         \x20   replicasPerGroup: 0\n\
-         \x20   config:\n\
-         \x20     mappedFileSizeCommitLog: \"{LOG_FILE_BYTES}\"\n\
-         \x20     mappedFileSizeConsumeQueue: \"2000\"\n\
-         \x20     maxHashSlotNum: \"1000\"\n\
-         \x20     maxIndexNum: \"4000\"\n\
-         \x20     flushConsumerOffsetInterval: \"200\"\n",
-        env!("CARGO_PKG_VERSION")
-    )
+    let brokers = format!(
+        "brokers: {{groups: 1, replicasPerGroup: 0, config: {{mappedFileSizeCommitLog: '{LOG_FILE_BYTES}', \
+         mappedFileSizeConsumeQueue: '2000', maxHashSlotNum: '1000', maxIndexNum: '4000', \
+         flushConsumerOffsetInterval: '200'}}}}"
+    );
+    manifest::cluster("kill", &brokers)
 }

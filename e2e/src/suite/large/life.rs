@@ -4,15 +4,16 @@
 //! the later ones from running.
 
 use super::size::{self, QUEUE_END};
-use super::{LIMIT, Large, Size, Witnesses, stage, store_keys, successful};
+use super::{Large, Size, Witnesses, stage, store_keys, successful};
 use crate::access::{ROOT, broker_keys};
 use crate::cluster::program;
 use crate::java::{broker_conf, path_text};
 use crate::poll::until_done;
 use crate::ports;
-use crate::process::{Process, output};
+use crate::process::output;
+use crate::server::{Server, await_port};
 use crate::suite::fixtures::group::{Role, http_get_with};
-use crate::suite::fixtures::nodes::{await_port, spawn};
+use crate::suite::fixtures::nodes::spawn;
 use crate::suite::fixtures::trio::{CLUSTER, Setup};
 use crate::suite::{Case, Chosen};
 use anyhow::Context as _;
@@ -74,7 +75,7 @@ pub(in crate::suite) fn run(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
 
 struct Life {
     witnesses: Option<Witnesses>,
-    _proxy: Process,
+    _proxy: Server,
     large: Large,
     /// The keys that secure a broker.
     security: Vec<(&'static str, String)>,
@@ -105,18 +106,9 @@ impl Life {
         let security = setup.brokers.clone();
         let large = Large::start_with(size, None, setup)?;
         proxy_keys.push(("rocketMQClusterName", CLUSTER.to_owned()));
-        proxy_keys.push(("remotingListenPort", ports::free()?.to_string()));
-        let mut command = Command::new(program()?);
-        command.args(["proxy", "--http=127.0.0.1:0", "--data"]);
-        command.arg(large.folder().join("proxy"));
-        command.args(
-            proxy_keys
-                .iter()
-                .map(|(key, value)| format!("{key}={value}")),
-        );
-        let (proxy, address) = serve(&large, "proxy", command)?;
+        let proxy = Server::proxy(large.folder(), &large.name_server(), &proxy_keys)?;
         Ok(Self {
-            witnesses: Some(Witnesses::start(&large, Some(&address))?),
+            witnesses: Some(Witnesses::start(&large, Some(&proxy.address))?),
             _proxy: proxy,
             large,
             security,
@@ -216,8 +208,8 @@ impl Life {
 
     fn open_console(&self) -> anyhow::Result<()> {
         let mut command = self.tool()?;
-        command.arg("console");
-        let (_console, address) = serve(&self.large, "console", command)?;
+        command.args(["console", "-n", &self.large.name_server()]);
+        let console = Server::start("console", command, self.large.folder())?;
         let login = self.large.administrator.map_or("", |_| BASIC_LOGIN);
         let topic = size::topic(0);
         let group = size::group(0);
@@ -232,7 +224,7 @@ impl Life {
         // The console collects its lists in the background.
         ask_all(&questions, |page, expected| {
             until_done(Duration::from_secs(30), "a complete page", || {
-                let response = http_get_with(&address, &format!("/api/v1/{page}"), login)?;
+                let response = http_get_with(&console.address, &format!("/api/v1/{page}"), login)?;
                 let has_gaps =
                     response.contains("\"gaps\":[{") || response.contains("\"gaps\":[\"");
                 anyhow::ensure!(!has_gaps && response.contains(expected), "{response:.2000}");
@@ -339,20 +331,4 @@ fn ask_all(
     }
     anyhow::ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
-}
-
-/// Starts a proxy or a console, and returns its address too.
-fn serve(large: &Large, name: &str, mut command: Command) -> anyhow::Result<(Process, String)> {
-    let address = format!("127.0.0.1:{}", ports::free()?);
-    command.args([
-        "--ready-line",
-        "-n",
-        &large.name_server(),
-        "--listen",
-        &address,
-    ]);
-    let log = large.folder().join(format!("{name}.log"));
-    let mut process = Process::start(name, command, &log)?.disposable();
-    process.wait_for_line(LIMIT, "ready line", |_| Some(()))?;
-    Ok((process, address))
 }

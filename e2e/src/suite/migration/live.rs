@@ -6,7 +6,7 @@ use super::old::CLUSTER;
 use super::remote::{BALLAST, Remote, ballast};
 use super::stage::{ADMINISTRATOR, GROUPS, LIMIT, ORDERED, PLAIN, Stage};
 use crate::access::{APPLICATION, ROOT};
-use crate::cluster::program;
+use crate::cluster::Cluster;
 use crate::poll::{patience, until_done};
 use crate::process::{End, Process};
 use crate::suite::fixtures::wire::TOPIC;
@@ -141,13 +141,9 @@ pub(super) fn with_users(stage: &mut Stage) -> anyhow::Result<String> {
 
 /// Returns once the first group follows.
 fn follow_under_up(stage: &mut Stage, manifests: &str) -> anyhow::Result<Process> {
-    let file = stage.root.join("manifests.yaml");
-    std::fs::write(&file, manifests)?;
-    let mut command = std::process::Command::new(program()?);
-    command.arg("up").arg(&file);
-    command.args(["--no-console", "--ports", "free", "-o", "json", "--data"]);
-    command.arg(stage.root.join("up"));
-    let up = Process::start("rocketmq up", command, &stage.root.join("up.log"))?;
+    let file = stage.root.join("up.yaml");
+    let builder = Cluster::builder(manifests).without_console();
+    let up = builder.spawn(&stage.root.join("up"), &file)?;
     // It reports the cluster only after the cut-over, and prints the command for that before.
     let hint = until_done(LIMIT, "the command for the cut-over", || {
         let log = std::fs::read_to_string(up.log())?;

@@ -3,7 +3,7 @@
 //! **Invariant:** the cluster's folder stays unless the test ends well. A list is given as the queues of each group.
 
 use crate::client::{Caller, records};
-use crate::cluster::{Cluster, program};
+use crate::cluster::{Builder, Cluster, manifest, program};
 use crate::poll::{until, until_done, until_every};
 use crate::report::BrokerReport;
 use crate::requests;
@@ -17,17 +17,16 @@ use rmq_protocol::order::{ATTRIBUTE, OrderPlan, OrderReport, SYNC_ORDER};
 use rmq_protocol::remoting::Command;
 use rmq_types::TopicName;
 use rustix::process::Signal;
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
-use tempfile::TempDir;
 
 pub(super) const LITE: &str = "lite-keyed";
 const LIMIT: Duration = Duration::from_secs(150);
 const POLL: Duration = Duration::from_millis(500);
-const MANIFEST: &str = "order.yaml";
+const SMALL_FILES: &str = "mappedFileSizeCommitLog: '16777216', mappedFileSizeConsumeQueue: '200000', \
+    maxHashSlotNum: '1000', maxIndexNum: '100000'";
 
 pub(super) struct Stage {
     caller: Caller,
@@ -56,24 +55,32 @@ impl Stage {
         (groups, replicas): (u32, u32),
         topics: &'static [&'static str],
     ) -> anyhow::Result<Self> {
-        let config = json!({"mappedFileSizeCommitLog": "16777216", "mappedFileSizeConsumeQueue": "200000",
-            "maxHashSlotNum": "1000", "maxIndexNum": "100000"});
-        let mut spec = json!({"version": env!("CARGO_PKG_VERSION"), "nameServer": {"replicas": 1},
-            "proxy": {"replicas": 1}, "brokers": {"groups": groups, "replicasPerGroup": replicas, "config": config}});
-        if replicas > 0 {
-            spec["controller"] = json!({"replicas": 1});
-        }
-        let manifest = json!({"apiVersion": "rocketmq.rs/v1alpha1", "kind": "RocketMQCluster",
-            "metadata": {"name": "order"}, "spec": spec});
-        let folder = tempfile::tempdir()?;
-        std::fs::write(folder.path().join(MANIFEST), manifest.to_string())?;
-        Self::up(folder, binary, topics)
+        let controller = if replicas > 0 {
+            "controller: {replicas: 1}"
+        } else {
+            ""
+        };
+        let fields = format!(
+            "brokers: {{groups: {groups}, replicasPerGroup: {replicas}, config: {{{SMALL_FILES}}}}}, \
+             proxy: {{replicas: 1}}, {controller}"
+        );
+        Self::up(
+            Cluster::builder(manifest::cluster("order", &fields)),
+            binary,
+            topics,
+        )
     }
 
-    fn up(folder: TempDir, binary: &Path, topics: &'static [&'static str]) -> anyhow::Result<Self> {
-        let manifest = folder.path().join(MANIFEST);
-        let mut cluster = Cluster::up_in(folder, binary, &manifest, &["--restart-wait-max", "1"])?;
-        cluster.keep_data();
+    fn up(
+        builder: Builder,
+        binary: &Path,
+        topics: &'static [&'static str],
+    ) -> anyhow::Result<Self> {
+        let cluster = builder
+            .binary(binary)
+            .restart_within(1)
+            .kept_on_failure()
+            .start()?;
         eprintln!("logs and data: {}", cluster.root().display());
         Ok(Self {
             caller: Caller::new(LIMIT),
@@ -84,7 +91,12 @@ impl Stage {
 
     pub(super) fn upgrade(self) -> anyhow::Result<Self> {
         self.group.kill_proxy()?;
-        Self::up(self.group.cluster.stop()?, &program()?, self.topics)
+        let again = Cluster::builder(self.group.cluster.manifest());
+        Self::up(
+            again.folder(self.group.cluster.stop()?),
+            &program()?,
+            self.topics,
+        )
     }
 
     pub(super) fn end(

@@ -7,7 +7,7 @@ mod open_files;
 mod reports;
 mod volume;
 
-use crate::cluster::{Cluster, program};
+use crate::cluster::{Cluster, manifest, program};
 use crate::process::output;
 use crate::suite::{Case, Chosen};
 use std::process::Command;
@@ -44,15 +44,7 @@ pub(super) const TESTS: &[(&str, Play)] = &[
     ),
 ];
 
-const PAIR: &str = "apiVersion: rocketmq.rs/v1alpha1
-kind: RocketMQCluster
-metadata: {name: shop}
-spec:
-  version: VERSION
-  nameServer: {replicas: 1}
-  proxy: {replicas: 1}
-  brokers: {groups: 1, replicasPerGroup: 1}
-";
+const PAIR: &str = "proxy: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 1}";
 
 pub(super) fn run(chosen: &Chosen) -> Vec<Case> {
     chosen.side_by_side(TESTS, |(_, play)| play())
@@ -60,13 +52,11 @@ pub(super) fn run(chosen: &Chosen) -> Vec<Case> {
 
 /// A pair with three controllers and a proxy, started by `command`.
 fn start_pair(command: Command) -> anyhow::Result<Cluster> {
-    let data = tempfile::tempdir()?;
-    let manifest = data.path().join("manifest.yaml");
-    std::fs::write(
-        &manifest,
-        PAIR.replace("VERSION", env!("CARGO_PKG_VERSION")),
-    )?;
-    let cluster = Cluster::up_by(command, data, &manifest, &["--no-console"])?;
+    let cluster = Cluster::builder(manifest::cluster("shop", PAIR))
+        .command(command)
+        .without_console()
+        .kept_on_failure()
+        .start()?;
     crate::until(LIMIT, "both members are in sync", || {
         Ok(admin(&cluster, "status").is_ok_and(|status| status.contains("2/2")))
     })?;

@@ -3,19 +3,18 @@
 //! **Invariant:** every flow has a team of its own, so exactly one quota can slow it. Only the least duration of a
 //! flow is asserted, but the host must let its client reach the quota.
 
-use crate::access::ROOT;
-use crate::cluster::{Cluster, program};
+use crate::access::{ROOT, password_of};
+use crate::client::Caller;
+use crate::cluster::{Cluster, manifest, program};
 use crate::poll::until_done;
 use crate::suite::fixtures::group::Group;
 use crate::suite::fixtures::jobs::{Jobs, Library};
 use crate::target::one_below;
 use anyhow::Context as _;
 use rmq_admin::ConfigMap;
-use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::{LimitUsage, QuotaKind, QuotaLimit, QuotaUsageList};
 use rmq_protocol::header::{GET_QUOTA_USAGE, LIST_QUOTAS};
 use rmq_protocol::remoting::Command;
-use std::fmt::Write as _;
 use std::time::Duration;
 
 const TEAMS: usize = 40;
@@ -65,54 +64,43 @@ pub(super) struct Teams {
 }
 
 pub(super) fn login(team: &str) -> String {
-    format!("{team} password-of-{team}")
+    format!("{team} {}", password_of(team))
 }
 
 fn team_name(number: usize) -> String {
     format!("team-{number:02}")
 }
 
-fn manifest() -> anyhow::Result<String> {
-    let head = "apiVersion: rocketmq.rs/v1alpha1\nkind";
-    let mut text = format!(
-        "{head}: RocketMQCluster\nmetadata: {{name: shared}}\n\
-         spec: {{version: {}, nameServer: {{replicas: 1}}, controller: {{replicas: 1}}, proxy: {{replicas: 1}}, \
-         brokers: {{groups: 1, replicasPerGroup: 2}}, \
-         security: {{accessControl: Enforced, tls: {{mode: Permissive}}}}}}\n",
-        env!("CARGO_PKG_VERSION")
+fn manifest() -> String {
+    let mut text = manifest::cluster(
+        "shared",
+        "controller: {replicas: 1}, proxy: {replicas: 1}, brokers: {groups: 1, replicasPerGroup: 2}, \
+         security: {accessControl: Enforced, tls: {mode: Permissive}}",
     );
     let mut add = |kind: &str, name: &str, fields: &str| {
-        let spec = format!("spec: {{cluster: shared, {fields}}}");
-        writeln!(
-            text,
-            "---\n{head}: {kind}\nmetadata: {{name: {name}}}\n{spec}"
-        )
+        text += &manifest::resource("shared", kind, name, fields);
     };
-    add("User", ROOT.user, "type: Super")?;
-    add("Topic", "declared", "quota: {sendMessagesPerSecond: 777}")?;
+    add("User", ROOT.user, "type: Super");
+    add("Topic", "declared", "quota: {sendMessagesPerSecond: 777}");
     for team in (0..TEAMS).map(team_name) {
         let own = format!("{{topics: ['{team}*'], groups: ['{team}*'], actions: [All]}}");
-        add("User", &team, &format!("permissions: [{own}]"))?;
-        add("Topic", &team, "writeQueues: 2, readQueues: 2")?;
-        add("ConsumerGroup", &team, "")?;
+        add("User", &team, &format!("permissions: [{own}]"));
+        add("Topic", &team, "writeQueues: 2, readQueues: 2");
+        add("ConsumerGroup", &team, "");
     }
-    Ok(text)
+    text
 }
 
 impl Teams {
     /// The cluster's folder, with the clients' logs, stays until [`Cluster::discard_data`].
     pub(super) fn start() -> anyhow::Result<Self> {
-        let data = tempfile::Builder::new().prefix("rmq-quotas-").tempdir()?;
-        let passwords = data.path().join("cluster/security/users");
-        std::fs::create_dir_all(&passwords)?;
-        for user in (0..TEAMS).map(team_name).chain([ROOT.user.to_owned()]) {
-            std::fs::write(passwords.join(&user), format!("password-of-{user}"))?;
-        }
-        let file = data.path().join("manifest.yaml");
-        std::fs::write(&file, manifest()?)?;
-        let arguments = ["--restart-wait-max", "1", "--no-console"];
-        let mut cluster = Cluster::up_in(data, &program()?, &file, &arguments)?;
-        cluster.keep_data();
+        let cluster = Cluster::builder(manifest())
+            .users((0..TEAMS).map(team_name))
+            .users([ROOT.user])
+            .restart_within(1)
+            .without_console()
+            .kept_on_failure()
+            .start()?;
         let group = Group::signed(cluster, program()?, Some(ROOT))?;
         group.create_topic()?;
         group.await_whole()?;
@@ -248,12 +236,10 @@ impl Teams {
     }
 
     fn ask(&self, address: &str, code: i32) -> anyhow::Result<Command> {
-        let client = Client::new(ClientOptions {
-            security: ROOT.security(),
-            ..ClientOptions::default()
-        });
-        let call = client.call(address, Command::request(code), LIMIT);
-        Ok(self.group.runtime.block_on(call)?)
+        let caller = Caller::secured(ROOT.security(), LIMIT);
+        self.group
+            .runtime
+            .block_on(caller.call(address, Command::request(code)))
     }
 
     fn usage(&self, flow: &Flow) -> anyhow::Result<LimitUsage> {

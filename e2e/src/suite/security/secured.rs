@@ -4,7 +4,7 @@
 
 use super::probe::Port;
 use crate::access::{APPLICATION, Login, ROOT};
-use crate::cluster::{Cluster, program, project_root};
+use crate::cluster::Cluster;
 use crate::poll::until_done;
 use crate::target::one_below;
 use std::path::PathBuf;
@@ -24,24 +24,10 @@ pub(super) struct Secured {
 
 impl Secured {
     pub(super) fn start(tls: bool) -> anyhow::Result<Self> {
-        let data = tempfile::tempdir()?;
-        let passwords = data.path().join("cluster/security/users");
-        std::fs::create_dir_all(&passwords)?;
-        for login in [ROOT, APPLICATION, NEIGHBOUR] {
-            std::fs::write(passwords.join(login.user), login.password)?;
-        }
-        let text =
-            std::fs::read_to_string(project_root().join("e2e/src/suite/security/cluster.yaml"))?;
-        let manifest = data.path().join("cluster.yaml");
-        std::fs::write(
-            &manifest,
-            if tls {
-                text.replace("Permissive", "Required")
-            } else {
-                text
-            },
-        )?;
-        let cluster = Cluster::up_in(data, &program()?, &manifest, &[])?;
+        let mode = if tls { "Required" } else { "Permissive" };
+        let cluster = Cluster::builder(include_str!("cluster.yaml").replace("Permissive", mode))
+            .users([ROOT.user, APPLICATION.user, NEIGHBOUR.user])
+            .start()?;
         let plain = ROOT.admin(&format!("user list -b {}", cluster.broker()));
         anyhow::ensure!(plain.is_err() == tls, "a request without TLS: {plain:?}");
         Ok(Self { cluster, tls })

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a test draws only its I/O threads; the kind of group decides the flush mode.
 
-use crate::cluster::program;
+use crate::cluster::{manifest, program};
 use crate::suite::durability::rig::Rig;
 use crate::suite::unnoticed::{Applications, Endpoints, EventReport};
 use crate::variant;
@@ -55,13 +55,11 @@ impl Kind {
             Self::Five => (Flush::Async, "replicasPerGroup: 4"),
         };
         variant::keep_flush(flush);
-        let manifest = format!(
-            "apiVersion: rocketmq.rs/v1alpha1\nkind: RocketMQCluster\nmetadata: {{name: stalls}}\n\
-             spec: {{version: {}, nameServer: {{replicas: 2}}, controller: {{replicas: {controllers}}}, \
-             proxy: {{replicas: 1}}, brokers: {{groups: {groups}, {members}, config: {{{keys}}}}}}}\n",
-            env!("CARGO_PKG_VERSION")
+        let fields = format!(
+            "nameServer: {{replicas: 2}}, controller: {{replicas: {controllers}}}, proxy: {{replicas: 1}}, \
+             brokers: {{groups: {groups}, {members}, config: {{{keys}}}}}"
         );
-        Rig::start_preloaded(&manifest, &program()?)
+        Rig::start_preloaded(&manifest::cluster("stalls", &fields), &program()?)
     }
 
     /// Runs a test under the official clients too. `judge` gets what they saw of each of its events.

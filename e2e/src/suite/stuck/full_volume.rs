@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** the volume is in memory and in a mount namespace of its own, so no disk of the host fills.
 
-use crate::cluster::{Cluster, program};
+use crate::cluster::{Cluster, manifest, program};
 use crate::kubernetes::charts::alerts;
 use crate::poll::until_every;
 use crate::process::output;
@@ -26,17 +26,8 @@ const CONSUMED: usize = 5;
 /// Outlasts the alerts' waits, so that the messages still wait when their file is deleted. It is delay level 8.
 const DELAY: &str = "4m";
 
-const MANIFEST: &str = "apiVersion: rocketmq.rs/v1alpha1
-kind: RocketMQCluster
-metadata: {name: shop}
-spec:
-  version: VERSION
-  nameServer: {replicas: 1}
-  brokers:
-    groups: 1
-    replicasPerGroup: 0
-    config: {mappedFileSizeCommitLog: '1048576', maxHashSlotNum: '1000', maxIndexNum: '40000'}
-";
+const BROKERS: &str = "brokers: {groups: 1, replicasPerGroup: 0, \
+    config: {mappedFileSizeCommitLog: '1048576', maxHashSlotNum: '1000', maxIndexNum: '40000'}}";
 
 struct SmallCluster(Cluster);
 
@@ -55,12 +46,14 @@ impl SmallCluster {
         std::fs::create_dir(&folder)?;
         let can_mount = output(on_small_volume(&folder).arg("true")).is_ok();
         ensure!(can_mount, NotHere("this test needs root to mount a volume"));
-        let manifest = data.path().join("manifest.yaml");
-        let text = MANIFEST.replace("VERSION", env!("CARGO_PKG_VERSION"));
-        std::fs::write(&manifest, text)?;
         let mut command = on_small_volume(&folder);
         command.arg(program()?);
-        Cluster::up_by(command, data, &manifest, &["--no-console"]).map(Self)
+        let cluster = Cluster::builder(manifest::cluster("shop", BROKERS))
+            .command(command)
+            .folder(data)
+            .without_console()
+            .start()?;
+        Ok(Self(cluster))
     }
 
     fn admin(&self, line: &str) -> anyhow::Result<String> {

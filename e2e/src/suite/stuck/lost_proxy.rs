@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** the client is the official one, and neither it nor a server has a changed timer.
 
-use crate::cluster::{Cluster, program, signal};
+use crate::cluster::{Cluster, manifest, program, signal};
 use crate::poll::{patience, until_done};
 use crate::process::output;
 use crate::suite::fixtures::jobs::{Jobs, Library, UNSIGNED};
@@ -20,22 +20,12 @@ const BEFORE_KILL: usize = 26;
 const PAUSE_MAX: Duration = Duration::from_secs(90);
 const LIMIT: Duration = Duration::from_mins(6);
 
-const MANIFEST: &str = "apiVersion: rocketmq.rs/v1alpha1
-kind: RocketMQCluster
-metadata: {name: shop}
-spec:
-  version: VERSION
-  nameServer: {replicas: 1}
-  brokers: {groups: 1, replicasPerGroup: 0}
-  proxy: {replicas: 1}
-";
+const SERVERS: &str = "brokers: {groups: 1, replicasPerGroup: 0}, proxy: {replicas: 1}";
 
 pub(super) fn play() -> anyhow::Result<String> {
-    let folder = tempfile::tempdir()?;
-    let manifest = folder.path().join("manifest.yaml");
-    let text = MANIFEST.replace("VERSION", env!("CARGO_PKG_VERSION"));
-    std::fs::write(&manifest, text)?;
-    let cluster = Cluster::up_with(&manifest, &["--no-console"])?;
+    let cluster = Cluster::builder(manifest::cluster("shop", SERVERS))
+        .without_console()
+        .start()?;
     let admin = |line: &str| {
         let mut command = Command::new(program()?);
         command.args(["admin", "-n", &cluster.name_servers()]);
@@ -48,7 +38,7 @@ pub(super) fn play() -> anyhow::Result<String> {
         admin(&format!("send steps {body} -p __SHARDINGKEY=key"))?;
     }
 
-    let mut jobs = Jobs::start(&[Library::Grpc], folder.path())?;
+    let mut jobs = Jobs::start(&[Library::Grpc], cluster.root())?;
     let address = cluster.gateway();
     let order = format!("push worker {address} steps {UNSIGNED} seconds={SECONDS_EACH}");
     jobs.order(Library::Grpc, &order)?;

@@ -2,15 +2,14 @@
 //!
 //! **Invariant:** a test learns about its group only as a user does, from `rocketmq admin group progress`.
 
-use crate::access::ROOT;
-use crate::cluster::{Cluster, program};
+use crate::access::{ROOT, password_of};
+use crate::cluster::{Cluster, manifest};
 use crate::poll::until_every;
 use crate::process::output;
 use crate::suite::fixtures::jobs::{Jobs, Library};
 use anyhow::Context as _;
 use rmq_admin::{Rates, Reason};
 use serde::Deserialize;
-use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -37,14 +36,12 @@ pub(super) struct Stage {
     folder: std::path::PathBuf,
 }
 
-fn manifest() -> anyhow::Result<String> {
-    let head = "apiVersion: rocketmq.rs/v1alpha1\nkind";
-    let mut text = format!(
-        "{head}: RocketMQCluster\nmetadata: {{name: stuck}}\n\
-         spec: {{version: {}, nameServer: {{replicas: 1}}, controller: {{replicas: 1}}, proxy: {{replicas: 1}}, \
-         brokers: {{groups: 2, replicasPerGroup: 1, config: {{storedStateBytesMax: '67108864', userSharePercent: '1'}}}}, \
-         security: {{accessControl: Enforced, tls: {{mode: Permissive}}}}}}\n",
-        env!("CARGO_PKG_VERSION")
+fn manifest() -> String {
+    let mut text = manifest::cluster(
+        "stuck",
+        "controller: {replicas: 1}, proxy: {replicas: 1}, \
+         brokers: {groups: 2, replicasPerGroup: 1, config: {storedStateBytesMax: '67108864', userSharePercent: '1'}}, \
+         security: {accessControl: Enforced, tls: {mode: Permissive}}",
     );
     let everything = "permissions: [{topics: ['*'], groups: ['*'], actions: [All]}]";
     for (kind, name, fields) in [
@@ -58,31 +55,23 @@ fn manifest() -> anyhow::Result<String> {
         ("User", REVOKED, everything),
         ("Topic", STEADY, "writeQueues: 3, readQueues: 3"),
     ] {
-        writeln!(
-            text,
-            "---\n{head}: {kind}\nmetadata: {{name: {name}}}\nspec: {{cluster: stuck, {fields}}}"
-        )?;
+        text += &manifest::resource("stuck", kind, name, fields);
     }
-    Ok(text)
+    text
 }
 
 fn login(user: &str) -> String {
-    format!("{user} password-of-{user}")
+    format!("{user} {}", password_of(user))
 }
 
 impl Stage {
     /// The cluster's folder, with the clients' logs, stays until [`Cluster::discard_data`].
     pub(super) fn start() -> anyhow::Result<(Cluster, Self)> {
-        let data = tempfile::Builder::new().prefix("rmq-stuck-").tempdir()?;
-        let passwords = data.path().join("cluster/security/users");
-        std::fs::create_dir_all(&passwords)?;
-        for user in [ROOT.user, WITHOUT_TOPICS, WITH_SHARE, REVOKED] {
-            std::fs::write(passwords.join(user), format!("password-of-{user}"))?;
-        }
-        let file = data.path().join("manifest.yaml");
-        std::fs::write(&file, manifest()?)?;
-        let mut cluster = Cluster::up_in(data, &program()?, &file, &["--no-console"])?;
-        cluster.keep_data();
+        let cluster = Cluster::builder(manifest())
+            .users([ROOT.user, WITHOUT_TOPICS, WITH_SHARE, REVOKED])
+            .without_console()
+            .kept_on_failure()
+            .start()?;
         let folder = cluster.root().join("clients");
         let stage = Self {
             jobs: Mutex::new(Jobs::start(&[Library::Java, Library::Grpc], &folder)?),

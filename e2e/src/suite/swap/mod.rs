@@ -17,11 +17,11 @@ use crate::java::{self, JavaTools, path_text};
 use crate::lanes::side_by_side;
 use crate::ports;
 use crate::process::{End, Process};
+use crate::server::await_port;
 use crate::target::Against;
 use anyhow::Context as _;
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -216,10 +216,8 @@ impl<'a> Folder<'a> {
         command.args(["--http", "127.0.0.1:0"]);
         let log = self.folder.path().join("broker.err");
         let broker = Process::start("our broker", command, &log)?;
-        crate::until(START, "our broker listening", || {
-            Ok(TcpStream::connect(&self.address).is_ok())
-        })
-        .with_context(|| format!("its log ends with: {}", broker.log_tail()))?;
+        await_port(&self.address)
+            .with_context(|| format!("its log ends with: {}", broker.log_tail()))?;
         Ok(broker)
     }
 

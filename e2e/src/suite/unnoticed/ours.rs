@@ -5,13 +5,13 @@
 use super::applications::{Applications, Endpoints, LOCKED_TOPIC, QUEUES};
 use super::events::{AFTERMATH, Servers};
 use super::journal::now;
-use crate::cluster::{Cluster, program};
+use crate::client::Caller;
+use crate::cluster::{Cluster, manifest, program};
 use crate::poll::until_done;
 use crate::process::End;
 use crate::suite::fixtures::group::{Group, Processes as _, Role};
 use anyhow::Context as _;
 use rmq_admin::ConfigMap;
-use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::{LockBatchRequest, LockBatchResponse, MessageQueue};
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use rustix::process::Signal;
@@ -19,17 +19,8 @@ use std::time::Duration;
 
 pub(super) const REPLICA_KILLED: &str = "replica with readers killed and restarted";
 
-const MANIFEST: &str = "\
-apiVersion: rocketmq.rs/v1alpha1
-kind: RocketMQCluster
-metadata: {name: unnoticed}
-spec:
-  version: 0.1.0
-  nameServer: {replicas: 1}
-  controller: {replicas: 3}
-  proxy: {replicas: 1}
-  brokers: {groups: 1, replicasPerGroup: 2, replication: {ack: Quorum}}
-";
+const SERVERS: &str = "controller: {replicas: 3}, proxy: {replicas: 1}, \
+    brokers: {groups: 1, replicasPerGroup: 2, replication: {ack: Quorum}}";
 const READY: Duration = Duration::from_secs(90);
 const REQUEST: Duration = Duration::from_secs(10);
 /// Messages that a replica must have delivered to count as serving readers.
@@ -46,10 +37,9 @@ pub struct Ours {
 impl Ours {
     /// Starts the cluster and the applications.
     pub fn start() -> anyhow::Result<(Self, Applications)> {
-        let folder = tempfile::tempdir().context("no temporary folder")?;
-        let manifest = folder.path().join("unnoticed.yaml");
-        std::fs::write(&manifest, MANIFEST)?;
-        let cluster = Cluster::up_with(&manifest, &["--restart-wait-max", "1"])?;
+        let cluster = Cluster::builder(manifest::cluster("unnoticed", SERVERS))
+            .restart_within(1)
+            .start()?;
         let group = Group::of(cluster, program()?)?;
         group.create_topic()?;
         group.await_whole()?;
@@ -110,10 +100,10 @@ impl Ours {
         };
         let master = self.master()?;
         let response = self.group.runtime.block_on(async {
-            let client = Client::new(ClientOptions::default());
+            let caller = Caller::new(REQUEST);
             let call = |code| {
                 let command = Command::request(code).with_body(request.to_json());
-                client.call(&master, command, REQUEST)
+                caller.call(&master, command)
             };
             let response = call(request_code::LOCK_BATCH_MQ).await?;
             call(request_code::UNLOCK_BATCH_MQ).await?;

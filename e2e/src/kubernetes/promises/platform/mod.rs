@@ -10,10 +10,10 @@ pub(super) mod traefik;
 pub(super) mod user_ids;
 pub(super) mod zones;
 
+use crate::client::Caller;
 use crate::kubernetes::cluster::KubeCluster;
 use crate::kubernetes::rocketmq::{READY, RocketMq, SPREAD};
 use crate::process::Process;
-use rmq_net::{Client, ClientOptions};
 use rmq_protocol::remoting;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -57,9 +57,8 @@ pub(super) fn call_broker(
         .enable_all()
         .build()?;
     let response = runtime.block_on(async {
-        let client = Client::new(ClientOptions::default());
-        client
-            .call(&format!("127.0.0.1:{port}"), request, SPREAD)
+        Caller::new(SPREAD)
+            .call(&format!("127.0.0.1:{port}"), request)
             .await
     })?;
     Ok(response)

@@ -6,6 +6,7 @@ use super::super::Clients;
 use super::super::play::{LIMIT, Moment};
 use super::manifest::PADDING;
 use crate::access::ROOT;
+use crate::cluster::{Cluster, await_json};
 use crate::poll::until_done;
 use crate::process::{End, Process};
 use crate::report::ClusterReport;
@@ -19,10 +20,6 @@ use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
-
-/// Longer than the controllers wait for a member that does not return.
-const START: Duration = Duration::from_secs(90);
 
 /// `up` or `admin` has ended with an error of its own.
 #[derive(Debug, thiserror::Error)]
@@ -43,27 +40,14 @@ impl Launch {
     pub(super) fn begin(&self, flags: &[&str]) -> anyhow::Result<(Process, String)> {
         let file = self.folder.with_extension(format!("{}.yaml", now()));
         let documents: Vec<_> = self.objects.iter().map(Value::to_string).collect();
-        fs::write(&file, documents.join("\n---\n"))?;
-        if self.is_secured {
-            let users = self.folder.join("security/users");
-            fs::create_dir_all(&users)?;
-            fs::write(users.join(ROOT.user), ROOT.password)?;
-        }
-        let mut command = Command::new(&self.binary);
-        command
-            .arg("up")
-            .arg(&file)
-            .arg("--data")
-            .arg(&self.folder)
-            .args(flags);
-        command.args([
-            "--ports=free",
-            "--output=json",
-            "--no-console",
-            "--restart-wait-max=1",
-        ]);
-        let mut up = Process::start("rocketmq up", command, &file.with_extension("log"))?;
-        match up.wait_for_line(START, "line of JSON", |line| Some(line.to_owned())) {
+        let mut up = Cluster::builder(documents.join("\n---\n"))
+            .binary(&self.binary)
+            .users(self.is_secured.then_some(ROOT.user))
+            .arguments(flags)
+            .without_console()
+            .restart_within(1)
+            .spawn(&self.folder, &file)?;
+        match await_json(&mut up) {
             Ok(line) => Ok((up, line)),
             Err(error) => match fs::read_to_string(up.log())?.split_once("error: ") {
                 Some((_, reason)) => Err(Refusal(reason.trim().to_owned()).into()),
@@ -74,8 +58,7 @@ impl Launch {
 
     pub(super) fn start(self, flags: &[&str]) -> anyhow::Result<Site> {
         let (up, line) = self.begin(flags)?;
-        let report: ClusterReport =
-            serde_json::from_str(&line).with_context(|| format!("cannot read {line}"))?;
+        let report = ClusterReport::parse(&line)?;
         let name_server = report
             .name_servers
             .first()

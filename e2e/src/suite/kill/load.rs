@@ -4,9 +4,9 @@
 //! sent a second time, so a message can be stored at most once. What was answered with success is in
 //! the shared account before the task goes on.
 
-use super::ledger::Ledger;
 use super::message::{QUEUES, Queue, TOPICS};
 use super::wire::{Sent, Wire};
+use crate::suite::fixtures::ledger::Ledger;
 use rmq_testing::Chance;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -42,7 +42,7 @@ pub(super) struct Progress {
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) seed: u64,
-    ledger: Mutex<Ledger>,
+    ledger: Mutex<Ledger<Queue>>,
     progress: Mutex<BTreeMap<Queue, Progress>>,
     topics: Mutex<Vec<String>>,
     /// Acknowledged messages that come after a delay.
@@ -74,7 +74,7 @@ impl Shared {
         }
     }
 
-    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger<Queue>> {
         lock(&self.ledger)
     }
 

@@ -3,12 +3,12 @@
 //! **Invariant:** a look ends within its limit, and what it finds wrong is an error that names topic,
 //! queue and offset or the thing that is missing.
 
-use super::ledger::FAULTS_MAX;
 use super::load::Progress;
 use super::message::Queue;
 use super::rounds::Run;
 use super::wire;
 use crate::process::End;
+use crate::suite::fixtures::ledger::FAULTS_MAX;
 use anyhow::Context as _;
 use rmq_protocol::body::ConsumerOffsets;
 use std::collections::{BTreeMap, HashMap, HashSet};

@@ -7,7 +7,6 @@
 //! part of a seed: the same one meets the broker at other steps. `E2E_POP_KILLS` says how often the
 //! consumers' broker is killed; then the kills are 10 s apart.
 
-mod ledger;
 mod load;
 mod look;
 mod message;

@@ -3,10 +3,10 @@
 //! **Invariant:** every request has a deadline, and an answer is either what was asked for or an error
 //! that names the request. Nothing is sent twice.
 
-use super::ledger::{Found, Stored};
 use super::message::{self, Queue};
 use crate::client::{Caller, field, records};
 use crate::requests::{self, Batch, send_header_v1, topic_header};
+use crate::suite::fixtures::ledger::{Found, Stored};
 use anyhow::Context as _;
 use rmq_protocol::body::{DelayOffsets, TopicConfigWrapper};
 use rmq_protocol::header::{QueryMessage, SendMessageV1};
@@ -157,7 +157,7 @@ impl Wire {
     }
 
     /// Reads a queue from an offset to its end.
-    pub(super) async fn read(&self, queue: Queue, from: i64) -> anyhow::Result<Vec<Found>> {
+    pub(super) async fn read(&self, queue: Queue, from: i64) -> anyhow::Result<Vec<Found<Queue>>> {
         let mut found = Vec::new();
         let mut offset = from;
         let mut retries = 0..10_000;
@@ -184,7 +184,12 @@ impl Wire {
         }
     }
 
-    fn decode(&self, queue: Queue, body: &[u8], found: &mut Vec<Found>) -> anyhow::Result<()> {
+    fn decode(
+        &self,
+        queue: Queue,
+        body: &[u8],
+        found: &mut Vec<Found<Queue>>,
+    ) -> anyhow::Result<()> {
         for record in records(body)? {
             let in_place =
                 record.topic == queue.topic_name() && record.queue_id == i32::from(queue.queue);

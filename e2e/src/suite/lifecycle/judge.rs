@@ -6,6 +6,7 @@ use super::model::{Fate, Message, Model, Progress, Queue, Source, Stage};
 use super::step::Consumer;
 use crate::suite::fixtures::delivery::Broken;
 use crate::suite::fixtures::history::{self, Ack, History, Seen};
+use crate::suite::fixtures::ledger::What;
 use std::collections::BTreeMap;
 
 /// What clients can see without consuming anything.
@@ -137,10 +138,14 @@ fn judge_queue(queue: Queue, promised: &[&Message], stored: &[Seen]) -> Result<(
     }
     for fault in history::judge_queues(&history, stored).0 {
         let text = || format!("{:?}: {fault}", queue.source);
-        match fault {
+        let what = match &fault {
+            history::Fault::Misplaced(it) => Some(&it.what),
+            _ => None,
+        };
+        match what {
             // Released messages leave gaps; a promised one that is missing is reported as lost.
-            history::Fault::Gap { .. } => {}
-            history::Fault::Twice { number } => {
+            Some(What::Gap { .. }) => {}
+            Some(&What::Twice { number, .. }) => {
                 if promised
                     .iter()
                     .any(|it| it.number == number && !it.may_repeat)

@@ -216,6 +216,7 @@ impl AdminClient {
                 ResetTo::Last => bounds.max,
                 ResetTo::Timestamp(time) => wire(self.offset_at(addr, topic, id, time).await?),
                 ResetTo::Offset(offset) => wire(offset),
+                ResetTo::BeforeEnd(count) => ResetTo::before_end(count, bounds.min, bounds.max),
             };
             let [from, to] = [from, to].map(|offset| offset.max(bounds.min).min(bounds.max).max(0));
             moves.push(OffsetMove {

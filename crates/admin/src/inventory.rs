@@ -194,6 +194,33 @@ impl AdminClient {
         Ok(inventory)
     }
 
+    /// Reads only the topics, the consumer groups and their modes, from the masters of `scope`.
+    pub async fn settings_inventory(&self, scope: &Scope) -> Result<Inventory, TargetError> {
+        let work = |addr: String| async move {
+            let modes = Command::request(request_code::GET_ALL_MESSAGE_REQUEST_MODE);
+            Ok(OldMaster {
+                topics: self.topic_configs_at(&addr).await?,
+                groups: self.groups_at(&addr).await?,
+                modes: self
+                    .fetch(&addr, modes, MessageRequestModes::from_json)
+                    .await?,
+                ..OldMaster::default()
+            })
+        };
+        let mut inventory = Inventory::default();
+        for answer in self.ask_scope(scope, work).await? {
+            inventory.groups.push(OldGroup {
+                name: answer.target.label().to_owned(),
+                members: BTreeMap::new(),
+                master: answer.outcome.map_err(Cause::from),
+            });
+            inventory.cluster = answer.target.cluster.unwrap_or_default();
+        }
+        // Manifests name broker groups by their index, and broker-10 comes after broker-9.
+        inventory.groups.sort_by_key(|it| it.name.len());
+        Ok(inventory)
+    }
+
     async fn old_name_server(
         &self,
         address: String,

@@ -29,6 +29,7 @@ mod clocks;
 mod cluster;
 mod command_line;
 mod config;
+mod connections;
 mod consuming;
 mod controller;
 mod dead_letter;
@@ -55,6 +56,7 @@ mod message;
 mod metadata;
 mod migration;
 mod offset;
+mod offset_copy;
 mod order;
 mod order_view;
 mod pages;
@@ -105,6 +107,7 @@ pub use cause::Cause;
 pub use client::{AdminClient, AdminOptions};
 pub use command_line::CommandLine;
 pub use config::ConfigMap;
+pub use connections::{ClientConnection, ClientRole, ConnectionsOf};
 pub use consuming::{GroupMode, GroupSettingError, RetryDelays};
 pub use controller::{
     ControllerBelief, ControllerError, ControllerSight, Controllers, Elect, Elected,
@@ -141,6 +144,7 @@ pub use migration::{
     CutOverError, GroupMigration, MigrationRoute, MigrationView, OldConsumer, OldConsumers,
 };
 pub use offset::{ResetOutcome, ResetTo};
+pub use offset_copy::{CopiedOffset, OffsetCopy};
 pub use order_view::{order_text, order_wait};
 pub use pages::Extract;
 pub use position::{InvalidPosition, Position};

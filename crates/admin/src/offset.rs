@@ -30,6 +30,15 @@ pub enum ResetTo {
     Timestamp(Timestamp),
     /// At this offset; of one queue only.
     Offset(QueueOffset),
+    /// So many messages before the end of each queue.
+    BeforeEnd(u64),
+}
+
+impl ResetTo {
+    /// The offset that lies `count` messages before `end`, but not before `first`.
+    pub(crate) fn before_end(count: u64, first: i64, end: i64) -> i64 {
+        end.saturating_sub_unsigned(count).max(first)
+    }
 }
 
 /// The new offsets on one broker.
@@ -177,11 +186,8 @@ impl AdminClient {
                 });
             }
         }
-        let reset = &request(
-            request_code::INVOKE_BROKER_TO_RESET_OFFSET,
-            &reset_header(group, topic, queue.map(|queue| queue.id), to),
-        );
-        let work = |addr: String| async move { self.reset_at(&addr, reset.clone()).await };
+        let id = queue.map(|queue| queue.id);
+        let work = |addr: String| async move { self.reset_at(&addr, group, topic, id, to).await };
         Ok(ask_all(masters, work).await)
     }
 
@@ -193,14 +199,71 @@ impl AdminClient {
         topic: &TopicName,
         to: ResetTo,
     ) -> Result<ResetOutcome, AskError> {
-        let header = reset_header(group, topic, None, to);
-        let code = request_code::INVOKE_BROKER_TO_RESET_OFFSET;
-        self.reset_at(addr, request(code, &header)).await
+        self.reset_at(addr, group, topic, None, to).await
     }
 
-    async fn reset_at(&self, addr: &str, reset: Command) -> Result<ResetOutcome, AskError> {
-        let code = reset.code;
-        let answer = self.ask(addr, reset).await?;
+    /// Resets one queue of a broker, or all. In the request, time −1 means the end and 0 the beginning.
+    pub(crate) async fn reset_at(
+        &self,
+        addr: &str,
+        group: &GroupName,
+        topic: &TopicName,
+        queue: Option<u32>,
+        to: ResetTo,
+    ) -> Result<ResetOutcome, AskError> {
+        let mut header = ResetOffset {
+            group: group.as_str().into(),
+            topic: topic.as_str().into(),
+            queue_id: queue.map_or(-1, |queue| queue as i32),
+            offset: None,
+            timestamp: 0,
+            is_force: true,
+        };
+        match to {
+            ResetTo::First => {}
+            ResetTo::Last => header.timestamp = -1,
+            ResetTo::Timestamp(time) => header.timestamp = time.millis().max(0),
+            ResetTo::Offset(offset) => header.offset = Some(wire(offset)),
+            ResetTo::BeforeEnd(count) => {
+                return self.reset_before_end(addr, topic, header, count).await;
+            }
+        }
+        self.send_reset(addr, &header).await
+    }
+
+    /// Brokers know no such position, so each queue is reset to an offset of its own.
+    async fn reset_before_end(
+        &self,
+        addr: &str,
+        topic: &TopicName,
+        mut header: ResetOffset<'_>,
+        count: u64,
+    ) -> Result<ResetOutcome, AskError> {
+        let queues = match u32::try_from(header.queue_id) {
+            Ok(id) => id..=id,
+            Err(_) => match self.topic_config(addr, topic).await? {
+                Some(config) if config.read_queue_nums > 0 => 0..=config.read_queue_nums as u32 - 1,
+                _ => return Ok(ResetOutcome::default()),
+            },
+        };
+        let mut outcome = ResetOutcome::default();
+        for id in queues {
+            let first = wire(self.min_offset(addr, topic, id).await?);
+            let end = wire(self.max_offset(addr, topic, id).await?);
+            header.queue_id = id as i32;
+            header.offset = Some(ResetTo::before_end(count, first, end));
+            outcome.0.extend(self.send_reset(addr, &header).await?.0);
+        }
+        Ok(outcome)
+    }
+
+    async fn send_reset(
+        &self,
+        addr: &str,
+        header: &ResetOffset<'_>,
+    ) -> Result<ResetOutcome, AskError> {
+        let code = request_code::INVOKE_BROKER_TO_RESET_OFFSET;
+        let answer = self.ask(addr, request(code, header)).await?;
         if answer.body.is_empty() {
             return Ok(ResetOutcome::default());
         }
@@ -209,29 +272,6 @@ impl AdminClient {
         let offsets = set.offset_table.into_iter();
         let offsets = offsets.map(|(key, offset)| (Queue::from(key), offset));
         Ok(ResetOutcome(offsets.sorted().collect()))
-    }
-}
-
-/// Time −1 means the end and 0 the beginning; an offset is sent beside them.
-fn reset_header<'a>(
-    group: &'a GroupName,
-    topic: &'a TopicName,
-    queue: Option<u32>,
-    to: ResetTo,
-) -> ResetOffset<'a> {
-    let (timestamp, offset) = match to {
-        ResetTo::First => (0, None),
-        ResetTo::Last => (-1, None),
-        ResetTo::Timestamp(time) => (time.millis().max(0), None),
-        ResetTo::Offset(offset) => (0, Some(wire(offset))),
-    };
-    ResetOffset {
-        group: group.as_str().into(),
-        topic: topic.as_str().into(),
-        queue_id: queue.map_or(-1, |queue| queue as i32),
-        offset,
-        timestamp,
-        is_force: true,
     }
 }
 

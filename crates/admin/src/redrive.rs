@@ -6,6 +6,7 @@
 use std::{fmt, num::NonZeroU32, time::Instant};
 
 use rmq_protocol::{
+    body::{PERM_READ, PERM_WRITE, TopicConfig},
     header::{SendMessageResponse, ViewMessage},
     message::{
         OffsetId, Record,
@@ -330,7 +331,8 @@ impl Redriver {
     /// consumer subscribes to it. A new consumer commits its first offset only after a while.
     async fn retry_queue(&self, letter: &Found, addr: &str) -> Result<Destination, NotSent> {
         let group = self.group.as_str();
-        let topic = if letter.message.property(names::FIRST_POP_TIME).is_some() {
+        let was_popped = letter.message.property(names::FIRST_POP_TIME).is_some();
+        let topic = if was_popped {
             self.pop_retry_topic(letter, addr).await?
         } else {
             TopicName::parse(&system::retry_topic(group))?
@@ -341,6 +343,7 @@ impl Redriver {
             .await?
             .is_none()
             && !self.admin.readers_at(addr, &topic).await?.contains(group)
+            && !(was_popped && self.start_pop_retries(letter, addr, &topic).await?)
         {
             return Err(NotSent(format!(
                 "group {group} does not read {topic}; {OTHER_DESTINATIONS}"
@@ -355,6 +358,45 @@ impl Redriver {
             queue,
             addr: addr.to_owned(),
         })
+    }
+
+    /// Gives a group that pops the letter's topic its retry topic, as a broker does at the first retry. A group that
+    /// allows no retries never had one. Returns false if the name may be that of another group's retries.
+    async fn start_pop_retries(
+        &self,
+        letter: &Found,
+        addr: &str,
+        retries: &TopicName,
+    ) -> Result<bool, NotSent> {
+        let admin = &self.admin;
+        let origin = TopicName::parse(letter.message.origin_topic())?;
+        let name = retries.as_str().trim_start_matches(system::RETRY_PREFIX);
+        let readers = admin.readers_at(addr, &origin).await?;
+        if !readers.contains(self.group.as_str())
+            || !admin.readers_at(addr, retries).await?.is_empty()
+            || admin
+                .groups_including(addr, &[name])
+                .await?
+                .contains_key(name)
+        {
+            return Ok(false);
+        }
+        if self.options.dry_run {
+            return Ok(true);
+        }
+        if admin.topic_config(addr, retries).await?.is_none() {
+            let config = TopicConfig {
+                read_queue_nums: 1,
+                write_queue_nums: 1,
+                perm: PERM_READ | PERM_WRITE,
+                ..TopicConfig::named(retries.as_str())
+            };
+            admin.put_topic_config(addr, &config).await?;
+        }
+        // Without an offset, the group's first pop there could begin behind the letter.
+        let end = admin.max_offset(addr, retries, 0).await?;
+        admin.commit(addr, &self.group, retries, 0, end).await?;
+        Ok(true)
     }
 
     /// The second form of the name if the group uses it, since another group may share the first.

@@ -7,6 +7,7 @@
 use std::{
     net::{IpAddr, Ipv4Addr},
     sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -20,6 +21,7 @@ use rmq_protocol::{
     remoting::{Command, request_code, response_code},
 };
 use rmq_types::{QueueOffset, TopicName, limits, system};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     AdminClient, AskError, Queue, SendError, TopicRoute,
@@ -32,6 +34,8 @@ use crate::{
 pub(crate) const PRODUCER_GROUP: &str = system::INNER_PRODUCER_GROUP;
 /// How often one message is tried.
 const ATTEMPTS_MAX: usize = 3;
+/// Between two looks for a new master.
+const ELECTION_POLL: Duration = Duration::from_millis(250);
 
 /// A message to send.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -126,13 +130,27 @@ pub struct Sender {
     queues: Vec<Queue>,
     turn: usize,
     ids: UniqueIds,
+    election_wait: Duration,
 }
 
 impl AdminClient {
     /// A sender to a topic that exists. Brokers that make topics by themselves are not made to.
     pub async fn sender(&self, topic: &TopicName, to: &SendTo) -> Result<Sender, SendError> {
+        self.patient_sender(topic, to, Duration::ZERO).await
+    }
+
+    /// As [`Self::sender`]. While it can reach no master, each send waits up to `election_wait` for a new one.
+    pub async fn patient_sender(
+        &self,
+        topic: &TopicName,
+        to: &SendTo,
+        election_wait: Duration,
+    ) -> Result<Sender, SendError> {
         let route = self.registered_route(topic).await?;
-        let queues = choose(&route, to)?;
+        let queues = match choose(&route, to) {
+            Err(SendError::Broker(_)) if !election_wait.is_zero() => Vec::new(),
+            chosen => chosen?,
+        };
         let conn = self.client().connection(&route.name_server).await;
         let ip = conn.map_or(IpAddr::V4(Ipv4Addr::LOCALHOST), |conn| {
             conn.local_addr().ip()
@@ -145,6 +163,7 @@ impl AdminClient {
             ids: UniqueIds::new(ip, std::process::id(), next_maker(now)),
             route,
             queues,
+            election_wait,
         })
     }
 }
@@ -183,6 +202,43 @@ impl Sender {
     pub async fn send(&mut self, message: &Outgoing) -> Result<Sent, SendError> {
         let unique_id = self.ids.make(self.admin.options.clock.now());
         let text = properties_text(message, &unique_id)?;
+        let deadline = Instant::now() + self.election_wait;
+        loop {
+            match self.attempt(message, &unique_id, &text).await {
+                Err(SendError::Broker(error)) if error.is_unsent() && Instant::now() < deadline => {
+                }
+                outcome => return outcome,
+            }
+            sleep(ELECTION_POLL).await;
+            self.look_again().await;
+        }
+    }
+
+    /// Whether the topic is of type FIFO while this message would go to any of its queues. False if its type cannot
+    /// be read.
+    pub async fn loses_order(&self, message: &Outgoing) -> bool {
+        let master = self
+            .queues
+            .first()
+            .and_then(|it| self.route.master(&it.broker));
+        let has_place = message.sharding_key().is_some() || self.to.queue.is_some();
+        let Some(addr) = master.filter(|_| !has_place) else {
+            return false;
+        };
+        let config = self.admin.topic_config(addr, &self.route.topic).await;
+        let kind = config
+            .ok()
+            .flatten()
+            .and_then(|mut it| it.attributes.remove("message.type"));
+        kind.as_deref() == Some("FIFO")
+    }
+
+    async fn attempt(
+        &mut self,
+        message: &Outgoing,
+        unique_id: &str,
+        text: &str,
+    ) -> Result<Sent, SendError> {
         let mut last = None;
         for _ in 0..ATTEMPTS_MAX {
             if last.is_some() || self.queues.is_empty() {
@@ -195,8 +251,8 @@ impl Sender {
             let Some(queue) = queue else {
                 break;
             };
-            match self.send_to(&queue, message, &text).await {
-                Ok((answer, addr)) => return sent(&answer, &addr, unique_id, queue),
+            match self.send_to(&queue, message, text).await {
+                Ok((answer, addr)) => return sent(&answer, &addr, unique_id.to_owned(), queue),
                 Err(error) if may_try_again(&error) => last = Some((queue, error)),
                 Err(error @ AskError::NoAnswer(_)) if !error.is_unsent() => {
                     return Err(SendError::Unknown(error));
@@ -204,10 +260,12 @@ impl Sender {
                 Err(error) => return Err(SendError::Broker(error)),
             }
         }
-        let broker = || AskError::no_master(self.route.topic.as_str());
-        Err(SendError::Broker(
-            last.map_or_else(broker, |(_, error)| error),
-        ))
+        Err(match last {
+            Some((_, error)) => SendError::Broker(error),
+            None => choose(&self.route, &self.to).err().unwrap_or_else(|| {
+                SendError::Broker(AskError::no_master(self.route.topic.as_str()))
+            }),
+        })
     }
 
     /// Asks where the topic is now: a group may have another master, or none.

@@ -29,6 +29,8 @@ pub enum SummaryParts<'a> {
     TopicsWithKey(&'a str),
     /// The groups with their facts, but without the ages of their oldest messages.
     Groups,
+    /// The same without their facts.
+    Members,
     /// Only the facts of the groups.
     Facts,
 }
@@ -36,9 +38,12 @@ pub enum SummaryParts<'a> {
 impl<'a> SummaryParts<'a> {
     fn header(self) -> GetSummary<'a> {
         GetSummary {
-            topics: !matches!(self, Self::Groups | Self::Facts),
-            groups: matches!(self, Self::All | Self::Topic(_) | Self::Groups),
-            facts: !matches!(self, Self::Topics | Self::TopicsWithKey(_)),
+            topics: !matches!(self, Self::Groups | Self::Members | Self::Facts),
+            groups: matches!(
+                self,
+                Self::All | Self::Topic(_) | Self::Groups | Self::Members
+            ),
+            facts: !matches!(self, Self::Topics | Self::TopicsWithKey(_) | Self::Members),
             ages: Some(matches!(self, Self::All | Self::Topic(_))),
             topic: match self {
                 Self::Topic(topic) => Some(topic.as_str().into()),

@@ -69,9 +69,14 @@ pub fn from_gbk(bytes: &[u8]) -> Option<String> {
 /// `5.3.1` for the ordinal that Java calls `V5_3_1`.
 #[must_use]
 pub fn version(ordinal: i32) -> String {
-    let name = version_name(ordinal);
+    dotted_version(&version_name(ordinal))
+}
+
+/// `5.3.1` for `V5_3_1`.
+#[must_use]
+pub fn dotted_version(name: &str) -> String {
     name.strip_prefix('V')
-        .map_or_else(|| name.to_string(), |digits| digits.replace('_', "."))
+        .map_or_else(|| name.to_owned(), |digits| digits.replace('_', "."))
 }
 
 /// A size such as `1.5 KiB`.

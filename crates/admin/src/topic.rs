@@ -93,7 +93,9 @@ pub struct TopicChange {
 }
 
 impl TopicChange {
-    pub(crate) fn apply(&self, before: &TopicConfig) -> TopicConfig {
+    /// The settings of a topic after the change.
+    #[must_use]
+    pub fn apply(&self, before: &TopicConfig) -> TopicConfig {
         let mut after = before.clone();
         if let Some(queues) = self.read_queues {
             after.read_queue_nums = queues as i32;
@@ -266,6 +268,23 @@ impl AdminClient {
         scope: &Scope,
     ) -> Result<Answers<TopicOutcome>, TargetError> {
         let work = |addr: String| async move { self.alter_topic_at(&addr, topic, change).await };
+        self.ask_scope(scope, work).await
+    }
+
+    /// What [`Self::alter_topic`] would come to (code 351).
+    pub async fn preview_alter(
+        &self,
+        topic: &TopicName,
+        change: &TopicChange,
+        scope: &Scope,
+    ) -> Result<Answers<TopicOutcome>, TargetError> {
+        let work = |addr: String| async move {
+            Ok(match self.topic_config(&addr, topic).await? {
+                None => TopicOutcome::Absent,
+                Some(before) if change.apply(&before) == before => TopicOutcome::Unchanged,
+                Some(before) => TopicOutcome::Changed(Box::new(before)),
+            })
+        };
         self.ask_scope(scope, work).await
     }
 

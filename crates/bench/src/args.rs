@@ -28,6 +28,29 @@ pub struct BenchArgs {
     pub output: Output,
 }
 
+impl BenchArgs {
+    /// The servers that the run connects to, as they were written; none if no context can apply to it.
+    #[must_use]
+    pub fn servers(&self) -> Vec<&str> {
+        match &self.command {
+            BenchCommand::Send(SendArgs { addr, .. })
+            | BenchCommand::Pull(PullArgs { addr, .. })
+            | BenchCommand::Pop(PullArgs { addr, .. })
+            | BenchCommand::Timer(TimerArgs { addr, .. })
+            | BenchCommand::Lite(LiteArgs { addr, .. })
+            | BenchCommand::Heartbeat(HeartbeatArgs { addr, .. })
+            | BenchCommand::Route(RouteArgs { addr, .. })
+            | BenchCommand::Latency(LatencyArgs { addr, .. })
+            | BenchCommand::Topics(TopicsArgs { addr, .. })
+            | BenchCommand::Scale(ScaleArgs { addr, .. }) => vec![addr],
+            BenchCommand::Expire(args) => vec![&args.pull.addr],
+            BenchCommand::Grpc(args) => vec![&args.addr, &args.broker],
+            // A comparison is between two servers, of which a context's credentials suit only one.
+            BenchCommand::Floor(_) | BenchCommand::Compare(_) => Vec::new(),
+        }
+    }
+}
+
 /// Form of the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Output {

@@ -251,7 +251,11 @@ impl<T: Traffic> Engine<'_, T> {
                 self.since = Instant::now();
                 self.stage = Stage::Measure;
                 self.measured.acknowledged_before = self.measured.acknowledged;
-                self.measured.gaps = Some(Gaps::begin(self.nanos()));
+                let mut gaps = Gaps::begin(self.nanos());
+                if self.waiting == 0 {
+                    gaps.idle();
+                }
+                self.measured.gaps = Some(gaps);
             }
             Stage::Measure => {
                 let all_sent = self.plan.requests_max.is_some_and(|max| self.issued >= max);
@@ -314,6 +318,9 @@ impl<T: Traffic> Engine<'_, T> {
                 measured.messages += messages;
                 if let Some(gaps) = &mut measured.gaps {
                     gaps.answer(now);
+                    if *waiting == 0 {
+                        gaps.idle();
+                    }
                 }
                 measured.latency.saturating_record(now.saturating_sub(*due));
                 if measured.series.len() <= second {
@@ -365,6 +372,9 @@ impl<T: Traffic> Engine<'_, T> {
         let lane = index * self.plan.inflight + place;
         self.traffic
             .request(lane, OPAQUE_FIRST + place as i32, &mut line.conn.out);
+        if let Some(gaps) = &mut self.measured.gaps {
+            gaps.request(due);
+        }
         self.issued += 1;
         self.waiting += 1;
         true

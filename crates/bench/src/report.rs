@@ -326,6 +326,9 @@ fn usage_rows(report: &Report, row: &mut impl FnMut(&str, String)) {
     }
 }
 
+/// The table names so many gaps; JSON has more.
+const GAPS_SHOWN: usize = 3;
+
 fn stall_rows(stalls: &Stalls, row: &mut impl FnMut(&str, String)) {
     let mut text = format!(
         "{} times, the longest {:.1} ms",
@@ -334,14 +337,15 @@ fn stall_rows(stalls: &Stalls, row: &mut impl FnMut(&str, String)) {
     let places: Vec<_> = stalls
         .first_gaps
         .iter()
+        .take(GAPS_SHOWN)
         .map(|gap| format!("{:.2} s", gap.at_seconds))
         .collect();
     if !places.is_empty() {
-        text = format!("{text} (at {})", places.join(", "));
+        text = format!("{text} (first at {})", places.join(", "));
     }
     if stalls.own_pauses > 0 {
         text = format!(
-            "{text}; the load generator itself was paused {} times",
+            "{text};\nthe load generator itself was paused {} times",
             stalls.own_pauses
         );
     }

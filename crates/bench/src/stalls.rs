@@ -1,7 +1,7 @@
 //! Times in which no answer came: what a stalled server looks like from outside. Pure.
 //!
 //! Invariant: a gap lies between two answers that follow each other, or an answer and an end of the
-//! window. A generator that was itself kept from running is told apart: such a pause is counted, and
+//! window, but the time in which no request was open is no part of it. A generator that was itself kept from running is told apart: such a pause is counted, and
 //! a gap that falls into it proves nothing about the server.
 
 use hdrhistogram::Histogram;
@@ -44,6 +44,7 @@ pub(crate) struct Gaps {
     begun: u64,
     last: u64,
     longest: u64,
+    is_idle: bool,
     counted: Stalls,
 }
 
@@ -57,8 +58,23 @@ impl Gaps {
         }
     }
 
+    /// Every request has its answer, so the server owes none.
+    pub(crate) fn idle(&mut self) {
+        self.is_idle = true;
+    }
+
+    /// A request is sent that was due at `due`.
+    pub(crate) fn request(&mut self, due: u64) {
+        if std::mem::take(&mut self.is_idle) {
+            self.last = self.last.max(due);
+        }
+    }
+
     /// An answer came, or the window ends.
     pub(crate) fn answer(&mut self, now: u64) {
+        if self.is_idle {
+            return;
+        }
         let gap = now.saturating_sub(self.last);
         self.longest = self.longest.max(gap);
         if gap > LIMIT_NANOS {
@@ -126,6 +142,23 @@ mod tests {
         gaps.answer(5 * MS);
         gaps.answer(500 * MS);
         assert_eq!((stalls(&gaps).gaps, gaps.longest), (1, 495 * MS));
+    }
+
+    #[test]
+    fn the_pause_between_the_requests_of_a_low_rate_is_no_gap() {
+        let mut gaps = Gaps::begin(0);
+        gaps.idle();
+        for (due, answered) in [(100, 101), (200, 230), (300, 301)] {
+            gaps.request(due * MS);
+            gaps.answer(answered * MS);
+            gaps.idle();
+        }
+        gaps.answer(400 * MS);
+        let slow = Gap {
+            at_seconds: 0.2,
+            millis: 30.0,
+        };
+        assert_eq!(stalls(&gaps).first_gaps, [slow]);
     }
 
     #[test]

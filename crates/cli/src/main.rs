@@ -8,6 +8,7 @@
 
 mod admin;
 mod archive;
+mod bench;
 mod broker;
 mod completions;
 mod console;
@@ -84,12 +85,7 @@ enum Command {
     /// Move a Java cluster here: check it, print its manifests, cut over or convert a store
     Migrate(Box<migrate::MigrateArgs>),
     /// Benchmark a broker, proxy or NameServer
-    Bench {
-        #[command(flatten)]
-        args: rmq_bench::BenchArgs,
-        #[command(flatten)]
-        security: security::SecurityArgs,
-    },
+    Bench(bench::BenchArgs),
     /// Check a server's health endpoint, for images without curl
     Health(health::HealthArgs),
     /// Check manifests without a cluster, as in CI
@@ -136,10 +132,7 @@ fn main() -> ExitCode {
         Command::Context(verb) => context::run(&verb),
         Command::Archive(args) => archive::run(&args),
         Command::Migrate(args) => migrate::run(&args),
-        Command::Bench { args, security } => security
-            .resolve()
-            .and_then(|security| rmq_bench::run(args, security))
-            .inspect(|()| note_debug_build()),
+        Command::Bench(args) => bench::run(args),
         Command::Health(args) => health::run(&args),
         Command::Check(args) => up::check::run(&args),
         Command::Crd(args) => crd::run(&args),

@@ -17,7 +17,7 @@ use std::{
 
 use rmq_types::{GroupName, QueueOffset, Timestamp, TopicName};
 use tokio::{
-    sync::mpsc,
+    sync::{Semaphore, mpsc},
     task::JoinSet,
     time::{Interval, MissedTickBehavior, interval},
 };
@@ -69,6 +69,8 @@ pub struct FollowOptions {
     pub group: Option<GroupName>,
     /// End each queue where it ended when following began.
     pub stop_at_end: bool,
+    /// Pull no more messages than these, in all queues together. Brokers count what a group has pulled as in flight.
+    pub pulled_max: Option<u64>,
 }
 
 impl FollowOptions {
@@ -83,6 +85,7 @@ impl FollowOptions {
             filter: TagFilter::default(),
             group: None,
             stop_at_end: false,
+            pulled_max: None,
         }
     }
 }
@@ -166,6 +169,10 @@ impl AdminClient {
             group: options.group.clone(),
             filter: options.filter.clone(),
             stop_at_end: options.stop_at_end,
+            allowance: options.pulled_max.map(|max| {
+                let max = usize::try_from(max).unwrap_or(usize::MAX);
+                Semaphore::new(max.min(Semaphore::MAX_PERMITS))
+            }),
         });
         let mut refresh = interval(REFRESH);
         refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);

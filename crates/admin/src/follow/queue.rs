@@ -11,7 +11,7 @@ use rmq_protocol::{
 };
 use rmq_types::{GroupName, QueueOffset, TopicName};
 use tokio::{
-    sync::mpsc,
+    sync::{Semaphore, mpsc},
     time::{Instant, sleep},
 };
 
@@ -31,6 +31,8 @@ const SUSPEND: Duration = Duration::from_secs(15);
 const REST: Duration = Duration::from_secs(1);
 /// Shortest time between two pulls that find nothing.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The same for pulls that the broker does not hold.
+const POLL: Duration = Duration::from_millis(250);
 
 /// What all queue tasks of a follower share.
 #[derive(Debug)]
@@ -40,6 +42,8 @@ pub(super) struct Shared {
     pub(super) group: Option<GroupName>,
     pub(super) filter: TagFilter,
     pub(super) stop_at_end: bool,
+    /// The messages that may still be pulled. A pull borrows its share, so it must not wait at the broker.
+    pub(super) allowance: Option<Semaphore>,
 }
 
 /// Where a task begins, and where it ends if it does.
@@ -126,7 +130,7 @@ impl Puller {
         };
         while span.end.is_none_or(|end| span.next < end) {
             let asked_at = Instant::now();
-            let event = match self.pull(span.next).await {
+            let event = match self.pull_allowed(&span).await {
                 Ok(Pulled::Nothing) if span.end.is_some() => break,
                 Ok(Pulled::Nothing) => None,
                 Ok(Pulled::Moved { next }) if next == span.next => None,
@@ -148,9 +152,10 @@ impl Puller {
                     continue;
                 }
             };
+            let pause = self.shared.allowance.as_ref().map_or(PAUSE, |_| POLL);
             match event {
                 Some(event) => self.events.send(event).await.ok()?,
-                None => tokio::time::sleep_until(asked_at + PAUSE).await,
+                None => tokio::time::sleep_until(asked_at + pause).await,
             }
         }
         None
@@ -185,12 +190,14 @@ impl Puller {
         Some(())
     }
 
+    fn wants(&self, message: &Message, span: &Span) -> bool {
+        self.shared.filter.wants(message.tags())
+            && span.end.is_none_or(|end| message.queue_offset < end)
+    }
+
     /// What is wanted of the messages, and where the queue goes on.
     fn batch(&self, mut messages: Vec<Message>, span: &Span) -> Batch {
-        messages.retain(|message| {
-            self.shared.filter.wants(message.tags())
-                && span.end.is_none_or(|end| message.queue_offset < end)
-        });
+        messages.retain(|message| self.wants(message, span));
         let next = span.end.map_or(span.next, |end| span.next.min(end));
         Batch {
             queue: self.queue.clone(),
@@ -199,22 +206,45 @@ impl Puller {
         }
     }
 
-    async fn pull(&self, from: QueueOffset) -> Result<Pulled, Failure> {
+    /// Pulls within the allowance, and gives back what the reader will not get.
+    async fn pull_allowed(&self, span: &Span) -> Result<Pulled, Failure> {
+        let Some(allowance) = &self.shared.allowance else {
+            return self.pull(span.next, PULL_MESSAGES).await;
+        };
+        if let Ok(first) = allowance.acquire().await {
+            first.forget();
+        }
+        let left = span.end.map_or(u64::MAX, |end| end.get() - span.next.get());
+        let wanted = left.min(PULL_MESSAGES as u64) as usize;
+        let count = 1 + allowance.forget_permits(wanted - 1);
+        let pulled = self.pull(span.next, count as i32).await;
+        let used = match &pulled {
+            Ok(Pulled::Found { messages, .. }) => {
+                messages.iter().filter(|it| self.wants(it, span)).count()
+            }
+            _ => 0,
+        };
+        allowance.add_permits(count.saturating_sub(used));
+        pulled
+    }
+
+    async fn pull(&self, from: QueueOffset, count: i32) -> Result<Pulled, Failure> {
         let shared = &self.shared;
         let route = shared.routes.current();
         let Some(addr) = route.reader(&self.queue.broker) else {
             return Err(Failure::Passing(AskError::no_master(&self.queue.broker)));
         };
         let admin = shared.routes.admin();
-        let header = self.header(from, admin.options.clock.now().millis());
+        let header = self.header(from, count, admin.options.clock.now().millis());
         let within = SUSPEND + admin.options.timeout;
         let answer = admin.pull(addr, &header, within).await;
         self.read(addr, from, answer.map_err(Failure::Passing)?)
     }
 
-    fn header(&self, from: QueueOffset, now_millis: i64) -> PullMessage<'_> {
+    fn header(&self, from: QueueOffset, count: i32, now_millis: i64) -> PullMessage<'_> {
         let shared = &self.shared;
-        let suspend = if shared.stop_at_end { 0 } else { PULL_SUSPEND };
+        let may_wait = !shared.stop_at_end && shared.allowance.is_none();
+        let suspend = if may_wait { PULL_SUSPEND } else { 0 };
         let group = shared.group.as_ref().map_or(TOOLS_GROUP, GroupName::as_str);
         PullMessage {
             sys_flag: PULL_SUBSCRIPTION | suspend,
@@ -222,7 +252,7 @@ impl Puller {
             subscription: Some(shared.filter.expression().into()),
             sub_version: now_millis,
             expression_type: Some(shared.filter.kind().into()),
-            ..pull_header(group, &shared.topic, self.queue.id, from, PULL_MESSAGES)
+            ..pull_header(group, &shared.topic, self.queue.id, from, count)
         }
     }
 

@@ -335,6 +335,9 @@ impl AdminClient {
             ResetTo::First => bounds.min_offset,
             ResetTo::Last => bounds.max_offset,
             ResetTo::Offset(offset) => wire(offset),
+            ResetTo::BeforeEnd(count) => {
+                ResetTo::before_end(count, bounds.min_offset, bounds.max_offset)
+            }
             ResetTo::Timestamp(time) => {
                 let header = SearchOffset {
                     topic: info.parent_topic.as_str().into(),

@@ -197,6 +197,33 @@ async fn a_master_that_moved_is_found_within_one_send() {
 }
 
 #[tokio::test]
+async fn a_patient_send_waits_for_the_election_of_a_master() {
+    let cluster = Cluster::start(&["a"]);
+    cluster.broker(0).add_topic("T", 1);
+    cluster.forget_master(0);
+    let admin = cluster.client();
+    let sender = async |wait| {
+        let made = admin
+            .patient_sender(&topic("T"), &SendTo::default(), wait)
+            .await;
+        made.unwrap()
+    };
+    let message = plain("x");
+    let mut hasty = sender(Duration::from_millis(1)).await;
+    let error = hasty.send(&message).await.unwrap_err();
+    assert_eq!(error.to_string(), "broker group a has no master");
+
+    let mut patient = sender(Duration::from_mins(1)).await;
+    let elect = async {
+        // This lasts for longer than the first attempt of the patient send.
+        hasty.send(&message).await.unwrap_err();
+        cluster.name_server.brokers.lock().unwrap()[0].2 = Some(cluster.members[0].addr.clone());
+    };
+    let (sent, ()) = tokio::join!(patient.send(&message), elect);
+    assert_eq!(sent.unwrap().queue.broker, "a");
+}
+
+#[tokio::test]
 async fn a_send_without_an_answer_is_not_repeated_and_says_that_it_is_open() {
     let cluster = Cluster::start(&["a", "b"]);
     for index in 0..2 {

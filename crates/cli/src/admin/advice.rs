@@ -115,6 +115,11 @@ impl Advice for SendError {
                 self,
                 "an election takes a few seconds, so try again; if it lasts, see `rocketmq admin status`",
             ),
+            Self::Broker(error) if error.is_unsent() && tls_advice(error).is_none() => with(
+                self,
+                "if the master has just failed, try again after its election; otherwise see `rocketmq admin status`, \
+                 and check that it is running and reachable from this host",
+            ),
             Self::Broker(error) => error.advised(),
             Self::NoQueue { topic, have, .. } if have.is_empty() => with(
                 self,

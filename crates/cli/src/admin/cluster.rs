@@ -134,7 +134,9 @@ fn text(view: &ClusterView) -> String {
         .column("ROUTE-ID", |it| it.id)
         .column("ROLE", |it| it.role)
         .column("ADDRESS", |it| cell(it.address.as_ref()))
-        .column("VERSION", |it| cell(it.version.as_ref()))
+        .column("VERSION", |it| {
+            cell(it.version.as_deref().map(rmq_admin::text::dotted_version))
+        })
         .column("IN/S", |it| rate(it.in_tps))
         .column("OUT/S", |it| rate(it.out_tps))
         .column("DISK", |it| cell(it.disk_ratio.map(percent)))

@@ -123,7 +123,7 @@ impl ConnectArgs {
         };
         let admin = AdminClient::new(&name_servers, options);
         if let Some(chosen) = chosen.filter(|it| it.context.has_credentials()) {
-            Box::pin(self.require_own_servers(&admin, &chosen)).await?;
+            Box::pin(require_own_servers(&admin, &chosen, &self.named.0)).await?;
         }
         Ok(admin)
     }
@@ -152,52 +152,57 @@ impl ConnectArgs {
         Ok(None)
     }
 
-    async fn require_own_servers(
-        &self,
-        admin: &AdminClient,
-        chosen: &Chosen,
-    ) -> anyhow::Result<()> {
-        let listed = chosen.context.servers.as_deref().map(addresses);
-        let mut own = listed.transpose()?.unwrap_or_default();
-        own.extend(own_name_servers(chosen)?);
-        let mut unknown = Vec::new();
-        for text in &self.named.0 {
-            unknown.extend(addresses(text)?.into_iter().filter(|it| !own.contains(it)));
-        }
-        if unknown.is_empty() {
-            return Ok(());
-        }
-        let name = &chosen.name;
-        let remedy = format!(
-            "if it belongs to that cluster, list it with `rocketmq context set {name} --servers \
-             ADDRESSES`, and otherwise pass --context ''"
-        );
-        let (_, cluster) = admin
-            .cluster_info()
-            .await
-            .map_err(advise)
-            .with_context(|| {
-                format!(
-                    "cannot check that {} may get the credentials of context {name}; {remedy}",
-                    unknown[0]
-                )
-            })?;
-        let groups = cluster.broker_addr_table.into_values();
-        own.extend(groups.flat_map(|group| group.broker_addrs.into_values()));
-        if let Some(other) = unknown.iter().find(|it| !own.contains(it)) {
-            bail!(
-                "{other} is not a known server of context {name}, so it gets no credentials; {remedy}"
-            );
-        }
-        Ok(())
-    }
-
     pub(crate) fn output(&self) -> Output {
         self.output
     }
 }
 
-fn own_name_servers(chosen: &Chosen) -> anyhow::Result<Vec<String>> {
+/// Fails unless each of the `named` lists of addresses is of the context's cluster.
+pub(crate) async fn require_own_servers(
+    admin: &AdminClient,
+    chosen: &Chosen,
+    named: &[impl AsRef<str>],
+) -> anyhow::Result<()> {
+    let listed = chosen.context.servers.as_deref().map(addresses);
+    let mut own = listed.transpose()?.unwrap_or_default();
+    own.extend(own_name_servers(chosen)?);
+    let mut unknown = Vec::new();
+    for text in named {
+        unknown.extend(
+            addresses(text.as_ref())?
+                .into_iter()
+                .filter(|it| !own.contains(it)),
+        );
+    }
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    let name = &chosen.name;
+    let remedy = format!(
+        "if it belongs to that cluster, list it with `rocketmq context set {name} --servers \
+             ADDRESSES`, and otherwise pass --context ''"
+    );
+    let (_, cluster) = admin
+        .cluster_info()
+        .await
+        .map_err(advise)
+        .with_context(|| {
+            format!(
+                "cannot check that {} may get the credentials of context {name}; {remedy}",
+                unknown[0]
+            )
+        })?;
+    let groups = cluster.broker_addr_table.into_values();
+    own.extend(groups.flat_map(|group| group.broker_addrs.into_values()));
+    if let Some(other) = unknown.iter().find(|it| !own.contains(it)) {
+        bail!(
+            "{other} is not a known server of context {name}, so it gets no credentials; {remedy}"
+        );
+    }
+    Ok(())
+}
+
+pub(crate) fn own_name_servers(chosen: &Chosen) -> anyhow::Result<Vec<String>> {
     addresses(&chosen.context.namesrv)
         .with_context(|| format!("namesrv of context {}", chosen.name))
 }

@@ -106,6 +106,7 @@ impl ConsumeArgs {
             filter,
             group: self.group.clone(),
             stop_at_end: self.no_follow,
+            pulled_max: self.max.filter(|_| self.group.is_some()),
             ..FollowOptions::new(self.topic.clone())
         })
     }
@@ -241,6 +242,9 @@ impl Reading {
             say!("broker {} is responding again", batch.queue.broker);
         }
         for message in &batch.messages {
+            if self.has_shown_all() {
+                return Ok(false);
+            }
             let goes_on = if self.args.body_only {
                 say::answer(&[&message.body[..], b"\n"].concat())?
             } else if self.out == Output::Json {
@@ -254,12 +258,13 @@ impl Reading {
             self.shown += 1;
             self.follower
                 .consumed(&batch.queue, message.queue_offset.advance(1));
-            if self.args.max.is_some_and(|max| self.shown >= max) {
-                return Ok(false);
-            }
         }
         self.follower.consumed(&batch.queue, batch.next);
-        Ok(true)
+        Ok(!self.has_shown_all())
+    }
+
+    fn has_shown_all(&self) -> bool {
+        self.args.max.is_some_and(|max| self.shown >= max)
     }
 
     fn trouble(&mut self, trouble: &Trouble) {

@@ -294,7 +294,8 @@ struct Resending {
     redriver: Redriver,
     out: Output,
     total: u64,
-    unconfirmed: u64,
+    failed: u64,
+    unknown: u64,
     /// The letters that were resent now, by their state before.
     confirmed: LetterCounts,
 }
@@ -316,7 +317,8 @@ impl Resending {
             write_line(&outcome_line("OFFSET-ID", "OUTCOME", "DETAIL"))?;
         }
         self.total += 1;
-        self.unconfirmed += u64::from(!outcome.succeeded());
+        self.failed += u64::from(matches!(outcome, RedriveOutcome::Failed(_)));
+        self.unknown += u64::from(matches!(outcome, RedriveOutcome::Unknown(_)));
         if let Some(state) = previous_state.filter(|_| outcome.succeeded()) {
             self.confirmed.add_one(state);
         }
@@ -352,7 +354,8 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
         redriver: admin.redriver(&args.group, options),
         out,
         total: 0,
-        unconfirmed: 0,
+        failed: 0,
+        unknown: 0,
         confirmed: LetterCounts::default(),
     };
     for id in &args.id {
@@ -368,7 +371,8 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
     };
     let Resending {
         total,
-        unconfirmed,
+        failed,
+        unknown,
         confirmed,
         ..
     } = resending;
@@ -382,8 +386,14 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
     }
     searched?;
     ensure!(
-        unconfirmed == 0,
-        "{unconfirmed} of {total} messages failed or have an unknown outcome; retry them with --id"
+        unknown == 0,
+        "{unknown} of {total} messages may have been resent, and {failed} were not; repeating one with --id \
+         may deliver it twice"
+    );
+    ensure!(
+        failed == 0,
+        "{failed} of {total} messages failed, and their details say why; after removing the cause, or with \
+         another --destination, `--all --state open` resends what is left"
     );
     Ok(())
 }

@@ -70,8 +70,8 @@ pub(super) struct CreateArgs {
     /// `default` removes the setting
     #[arg(long, value_name = "DURATIONS")]
     retry_delays: Option<RetryDelays>,
-    /// How long a job, or a pause of the consumers, may take before the group is reported as stuck, such as
-    /// 30m or 26h; `default` is 5m, and 1m while no member is online
+    /// How long a job, or a pause of the consumers, may take before the group is reported as stuck, from 1m to 365d,
+    /// such as 30m or 26h; `default` is 5m, and 1m while no member is online
     #[arg(long, value_name = "DURATION")]
     patience: Option<GroupPatience>,
     /// Maximum retries before a message goes to the dead-letter topic [default: 16]

@@ -12,6 +12,7 @@ mod broker_group;
 mod cluster;
 mod config;
 pub(crate) mod connect;
+mod connections;
 mod consume;
 mod controller;
 mod delivery;
@@ -55,6 +56,7 @@ mod watch;
 
 use clap::Subcommand;
 
+use crate::migrate::export;
 use connect::ConnectArgs;
 
 /// `rocketmq admin`
@@ -80,6 +82,10 @@ enum Verb {
     /// Manage consumer groups
     #[command(subcommand)]
     Group(group::GroupVerb),
+    /// List the connected producers and consumers, of all or of one topic or consumer group
+    Connections(connections::ConnectionsArgs),
+    /// Print the settings of topics and consumer groups as objects for `up` or `kubectl apply`, without quotas
+    Export(export::ExportArgs),
     /// List what the brokers still hold: unread, waiting and retained messages, and dead letters
     Holdings(holdings::HoldingsArgs),
     /// Find one lite topic or those that lag most, and reset the offset of one
@@ -107,10 +113,15 @@ enum Verb {
     /// Find messages by queue offset, ID, key or time range
     Message(message::MessageArgs),
     /// Show who sent and who received a message, from its trace
+    ///
+    /// Tracing is off until you turn it on. For gRPC clients, set spec.proxy.traceOn in the manifest, or traceOn in the
+    /// file of each proxy. Remoting clients trace themselves, and their brokers need traceTopicEnable.
     Trace(trace::TraceArgs),
     /// Print the last messages of a topic, or those since a time, with their times
     Tail(tail::TailArgs),
     /// Find a key or an ID in any topic, and show what happened to its messages
+    ///
+    /// Each delivery is shown only if tracing is on: spec.proxy.traceOn for gRPC clients. See `rocketmq admin trace --help`.
     Find(find::FindArgs),
     /// Show and change the settings of running brokers
     #[command(subcommand)]
@@ -151,6 +162,8 @@ async fn perform(args: AdminArgs) -> anyhow::Result<()> {
         Verb::Cluster(args) => cluster::run(&admin, &args, out).await,
         Verb::Topic(verb) => topic::run(&admin, &verb, out).await,
         Verb::Group(verb) => group::run(&admin, &verb, out).await,
+        Verb::Connections(args) => connections::run(&admin, &args, out).await,
+        Verb::Export(args) => export::run(&admin, &args, out).await,
         Verb::Holdings(args) => holdings::run(&admin, &args, out).await,
         Verb::Lite(verb) => lite::run(&admin, &verb, out).await,
         Verb::User(verb) => access::user::run(&admin, &verb, out).await,

@@ -1,5 +1,7 @@
 //! `admin offset`: makes a group go on somewhere else, or skip one message.
 
+mod copy;
+
 use anyhow::{bail, ensure};
 use clap::{ArgGroup, Subcommand};
 use rmq_admin::{
@@ -24,6 +26,8 @@ pub(super) enum OffsetVerb {
     Reset(ResetArgs),
     /// Skip only the message that blocks a group's ordered queue
     Skip(SkipArgs),
+    /// Give a consumer group the offsets of another, so that it goes on where that one is
+    Copy(copy::CopyArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -94,8 +98,8 @@ pub(super) struct ResetArgs {
 /// Where a reset goes, in a queue or in a lite topic.
 #[derive(Debug, clap::Args)]
 pub(super) struct Destination {
-    /// Where to go on: earliest, latest, an age such as 10m, a time such as 2026-01-31T12:00:00Z, or
-    /// offset:42 in one queue or lite topic
+    /// Where to go on: earliest, latest, an age such as 10m, a time such as 2026-01-31T12:00:00Z,
+    /// last:10 of each queue, or offset:42 in one queue or lite topic
     #[arg(
         long,
         value_name = "POSITION",
@@ -126,9 +130,7 @@ fn reset_position(text: &str) -> anyhow::Result<ResetTo> {
         Position::Latest => ResetTo::Last,
         Position::Offset(offset) => ResetTo::Offset(offset),
         Position::Time(time) => ResetTo::Timestamp(time),
-        Position::Last(_) => bail!(
-            "a reset cannot count back from the end; give an age such as 10m, or the offset of one queue"
-        ),
+        Position::Last(count) => ResetTo::BeforeEnd(count.get()),
     })
 }
 
@@ -193,6 +195,7 @@ pub(super) async fn run(admin: &AdminClient, verb: &OffsetVerb, out: Output) -> 
     match verb {
         OffsetVerb::Reset(args) => reset(admin, args, out).await,
         OffsetVerb::Skip(args) => skip(admin, args, out).await,
+        OffsetVerb::Copy(args) => copy::run(admin, args, out).await,
     }
 }
 

@@ -37,7 +37,7 @@ impl Output {
     }
 
     /// Says something to a person, beside the answer.
-    pub(super) fn remark(self, text: &str) {
+    pub(crate) fn remark(self, text: &str) {
         if self == Self::Table {
             say!("{text}");
         }

@@ -21,6 +21,10 @@ impl RatesView {
             catch_up_seconds: rates.catch_up_seconds(lag),
         }
     }
+
+    pub(super) fn never_catches_up(self) -> bool {
+        self.catch_up_seconds.is_none()
+    }
 }
 
 impl fmt::Display for RatesView {

@@ -29,6 +29,8 @@ use crate::role::StopSignal;
 const LINES_MAX: u64 = 20;
 /// Between two words about a send that takes long.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
+/// Long enough for a switchover, and for most elections after a crash.
+const ELECTION_WAIT: Duration = Duration::from_secs(5);
 /// Lines read ahead of sending.
 const LINES_AHEAD: usize = 16;
 
@@ -137,7 +139,8 @@ pub(super) async fn run(admin: &AdminClient, args: &SendArgs, out: Output) -> an
     let whole = args.file.as_deref().map(read_whole).transpose()?;
     let body = whole.or_else(|| args.body.clone().map(Bytes::from));
     let mut stop = StopSignal::listen(false)?;
-    let sender = admin.sender(&args.topic, &to).await.map_err(advise)?;
+    let sender = admin.patient_sender(&args.topic, &to, ELECTION_WAIT).await;
+    let sender = sender.map_err(advise)?;
     let shows_each = args.body.is_none() || args.count <= LINES_MAX || out == Output::Json;
     let mut sending = Sending {
         sender,
@@ -224,6 +227,13 @@ impl Sending<'_> {
             properties: self.args.all_properties(),
         };
         let sent = self.sender.send(&message).await.map_err(advise)?;
+        // Brokers accept it, as Java's do, and scripts may rely on that.
+        if self.sent == 0 && self.sender.loses_order(&message).await {
+            say!(
+                "warning: {} is a FIFO topic, but a message without --message-group goes to any queue and keeps no order",
+                self.args.topic
+            );
+        }
         self.sent += 1;
         *self.by_queue.entry(sent.queue.to_string()).or_default() += 1;
         if !self.shows_each {

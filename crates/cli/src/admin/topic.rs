@@ -135,7 +135,7 @@ pub(super) struct AlterArgs {
     /// How long after its last message a lite topic is deleted, from 1m to 30d, or never
     #[arg(long, value_name = "DURATION|never")]
     lite_expiry: Option<LiteExpiry>,
-    /// Show how many messages the change would remove, and change nothing
+    /// Show the new settings and how many messages the change would remove, and change nothing
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     /// Confirm a shorter retention or expiry, or fewer read queues, a permission or a type that would hide messages
@@ -331,21 +331,28 @@ async fn create(admin: &AdminClient, args: &CreateArgs, out: Output) -> anyhow::
     Ok(())
 }
 
+impl AlterArgs {
+    fn change(&self) -> TopicChange {
+        let mut change = TopicChange {
+            read_queues: self.queues.or(self.read_queues),
+            write_queues: self.queues.or(self.write_queues),
+            perm: self.perm.map(|perm| perm.0),
+            ordered: self.ordered,
+            set: self.attributes.iter().cloned().collect(),
+            remove: self.remove_attribute.iter().cloned().collect(),
+        };
+        if let Some(OwnRetention(retention)) = self.retention {
+            change = change.with_retention(retention);
+        }
+        if let Some(expiry) = self.lite_expiry {
+            change = change.with_lite_expiry(expiry);
+        }
+        change
+    }
+}
+
 async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Result<()> {
-    let mut change_of = TopicChange {
-        read_queues: args.queues.or(args.read_queues),
-        write_queues: args.queues.or(args.write_queues),
-        perm: args.perm.map(|perm| perm.0),
-        ordered: args.ordered,
-        set: args.attributes.iter().cloned().collect(),
-        remove: args.remove_attribute.iter().cloned().collect(),
-    };
-    if let Some(OwnRetention(retention)) = args.retention {
-        change_of = change_of.with_retention(retention);
-    }
-    if let Some(expiry) = args.lite_expiry {
-        change_of = change_of.with_lite_expiry(expiry);
-    }
+    let change_of = args.change();
     ensure!(
         change_of != TopicChange::default(),
         "nothing to change: pass at least one setting (see --help)"
@@ -354,6 +361,10 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         &args.topic,
         args.scope.scope_or(Scope::Having(args.topic.clone())),
     );
+    let mut planned = Vec::new();
+    if args.dry_run {
+        planned = plan(admin, topic, &change_of, &scope, out).await?;
+    }
     let mut hidden = Remains::default();
     if change_of.may_hide() && !args.yes {
         let held = admin.hidden_by(topic, &change_of, &scope).await;
@@ -381,7 +392,7 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         let previews = admin.preview_topic_change(topic, &change_of, &scope).await;
         let previews = previews.map_err(|error| nothing_to("alter", error))?;
         if args.dry_run {
-            return retention::preview(topic, &previews, hidden, out);
+            return retention::preview(topic, &previews, hidden, planned, out);
         }
         retention::guard(topic, &previews, out)?;
     }
@@ -389,7 +400,12 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         .alter_topic(topic, &change_of, &scope)
         .await
         .map_err(|error| nothing_to("alter", error))?;
-    change(topic, &answers).print(out)?;
+    let view = match out {
+        Output::Table => alteration(topic, &change_of, &answers, "changed"),
+        // Scripts may compare the detail.
+        Output::Json => change(topic, &answers),
+    };
+    view.print(out)?;
     if !args.yes
         && let Some(reopened) = admin
             .reopen_hidden(topic, &change_of, &answers)
@@ -429,6 +445,41 @@ fn change(topic: &TopicName, answers: &Answers<TopicOutcome>) -> ChangeView {
         TopicOutcome::Differs(found) => ("differs", Some(format!("currently {}", brief(found)))),
         TopicOutcome::Absent => ("absent", None),
     })
+}
+
+/// As [`change`], with the new settings beside the old ones.
+fn alteration(
+    topic: &TopicName,
+    change_of: &TopicChange,
+    answers: &Answers<TopicOutcome>,
+    verb: &'static str,
+) -> ChangeView {
+    let mut view = change(topic, answers);
+    for (row, answer) in view.servers.iter_mut().zip(answers) {
+        if let Ok(TopicOutcome::Changed(before)) = &answer.outcome {
+            let after = change_of.apply(before);
+            verb.clone_into(&mut row.outcome);
+            row.detail = Some(format!("{}; previously {}", brief(&after), brief(before)));
+        }
+    }
+    view
+}
+
+/// The settings that a dry run would give each broker. A person sees them at once, and JSON has them in its one line.
+async fn plan(
+    admin: &AdminClient,
+    topic: &TopicName,
+    change_of: &TopicChange,
+    scope: &Scope,
+    out: Output,
+) -> anyhow::Result<Vec<Row>> {
+    let answers = admin.preview_alter(topic, change_of, scope).await;
+    let answers = answers.map_err(|error| nothing_to("alter", error))?;
+    let view = alteration(topic, change_of, &answers, "planned");
+    if out == Output::Table {
+        view.print(out)?;
+    }
+    Ok(view.servers)
 }
 
 /// Settings in one line.

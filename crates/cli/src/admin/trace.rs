@@ -53,8 +53,8 @@ pub(super) async fn run(admin: &AdminClient, args: &TraceArgs, out: Output) -> a
     if trace.events.is_empty() {
         require_no_gaps(&trace.gaps)?;
         anyhow::bail!(
-            "{} has no trace of the unique ID {id:?} that you may read; gRPC clients are traced with the proxy's \
-             traceOn, and remoting clients trace themselves",
+            "{} has no trace of the unique ID {id:?} that you may read; gRPC clients are traced with spec.proxy.traceOn \
+             or the proxy's traceOn, and remoting clients trace themselves",
             args.trace_topic
         );
     }

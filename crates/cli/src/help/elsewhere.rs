@@ -5,7 +5,7 @@
 use clap::{CommandFactory as _, error::ContextKind};
 
 /// The words of other tools, and what does their job here.
-const OTHER_WORDS: [(&[&str], &str); 6] = [
+const OTHER_WORDS: [(&[&str], &str); 5] = [
     (
         &["produce", "pub", "publish"],
         "`rocketmq admin send` sends messages",
@@ -26,15 +26,26 @@ const OTHER_WORDS: [(&[&str], &str); 6] = [
         &["seek"],
         "`rocketmq admin offset reset` moves a consumer group",
     ),
-    (
-        &["purge", "trim", "trim-prefix"],
-        "`rocketmq admin offset reset --to latest` lets a consumer group skip its messages, and \
-         `rocketmq admin topic alter --retention` removes old ones",
-    ),
 ];
+const PURGE_WORDS: [&str; 3] = ["purge", "trim", "trim-prefix"];
+
+/// What comes closest to emptying a topic. No command does that, because the brokers keep no start of a topic apart from
+/// its retention.
+fn purge_note(topic: &str) -> String {
+    format!(
+        "a topic cannot be purged, because all topics share one log. Each of these previews an alternative:
+  let one consumer group skip what it has not read:
+    rocketmq admin offset reset --consumer-group GROUP --topic {topic} --to latest --dry-run
+  hide old messages from everybody; they stay on the volumes until the log's retention ends:
+    rocketmq admin topic alter {topic} --retention 1h --dry-run
+  give up all messages and offsets, and then create the topic again:
+    rocketmq admin topic delete {topic} --dry-run"
+    )
+}
 
 /// The note for an error about an unknown subcommand of `rocketmq`.
-pub(super) fn note(error: &clap::Error, first_argument: &str) -> Option<String> {
+pub(super) fn note(error: &clap::Error, arguments: &[&str]) -> Option<String> {
+    let first_argument = *arguments.first()?;
     let word = error.get(ContextKind::InvalidSubcommand)?.to_string();
     let word = word.as_str();
     if first_argument == "context" {
@@ -50,6 +61,12 @@ pub(super) fn note(error: &clap::Error, first_argument: &str) -> Option<String> 
         .is_some();
     if is_of_admin && [word, "admin"].contains(&first_argument) {
         return Some(format!("did you mean `rocketmq admin {word}`?"));
+    }
+    if PURGE_WORDS.contains(&word) {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "_-%".contains(it);
+        let next = arguments.iter().skip_while(|it| **it != word).nth(1);
+        let topic = next.filter(|it| !it.starts_with('-') && it.chars().all(is_plain));
+        return Some(purge_note(topic.unwrap_or(&"TOPIC")));
     }
     let (_, note) = OTHER_WORDS
         .iter()
@@ -74,8 +91,23 @@ mod tests {
         ] {
             let words: Vec<_> = line.split(' ').collect();
             let error = crate::Cli::try_parse_from(&words).unwrap_err();
-            let note = super::note(&error, words[1]).unwrap_or_default();
+            let note = super::note(&error, &words[1..]).unwrap_or_default();
             assert!(note.contains(said), "{line}: {note}");
+        }
+    }
+
+    #[test]
+    fn the_alternatives_to_a_purge_can_be_pasted_and_say_that_a_retention_only_hides() {
+        let words = ["rocketmq", "admin", "topic", "purge", "orders"];
+        let error = crate::Cli::try_parse_from(words).unwrap_err();
+        let note = super::note(&error, &words[1..]).unwrap();
+        assert!(note.contains("hide old messages"), "{note}");
+        let commands = note.lines().filter(|it| it.starts_with("    "));
+        let commands: Vec<_> = commands.collect();
+        assert_eq!(commands.len(), 3);
+        for command in commands {
+            assert!(command.contains(" orders ") && command.ends_with("--dry-run"));
+            crate::Cli::try_parse_from(command.split_whitespace()).unwrap();
         }
     }
 }

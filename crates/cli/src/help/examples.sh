@@ -116,6 +116,26 @@ rocketmq admin offset reset --consumer-group billing --topic orders --broker-gro
 # Show the message that blocks a queue; without --dry-run, skip it
 rocketmq admin offset skip --consumer-group billing --topic orders --queue 0 --offset 0 --dry-run
 
+# Have a consumer group repeat the last ten messages of each queue
+rocketmq admin offset reset --consumer-group billing --topic orders --to last:10
+
+rocketmq admin group create billing-v2
+
+# Let a new consumer group go on where the old one is
+rocketmq admin offset copy billing billing-v2
+
+# List the connected producers and consumers
+rocketmq admin connections
+
+# List the consumers of a topic
+rocketmq admin connections --topic orders
+
+# Write all topics and consumer groups as objects for the cluster shop
+rocketmq admin export --name shop > objects.yaml
+
+# Print the object of one topic
+rocketmq admin export --name shop --topic orders
+
 # Find the messages with a key
 rocketmq admin message --topic orders --key order-1
 

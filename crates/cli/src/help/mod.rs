@@ -30,8 +30,8 @@ pub(crate) fn parse<P: Parser>(name: &str, arguments: &[OsString]) -> P {
         let shown = is_help.then(|| arranged(P::command(), name).try_get_matches_from(arguments));
         let error = shown.and_then(Result::err).unwrap_or(error);
         let pointer = || {
-            let first = arguments.get(1).filter(|_| name == "rocketmq")?;
-            elsewhere::note(&error, first.to_str()?)
+            let words = arguments.iter().skip(1).filter_map(|it| it.to_str());
+            elsewhere::note(&error, &words.collect::<Vec<_>>()).filter(|_| name == "rocketmq")
         };
         if error.use_stderr()
             && let Some(note) = crate::mistyped::note(&error.to_string()).or_else(pointer)
@@ -53,8 +53,8 @@ pub(crate) fn print_options() -> anyhow::Result<()> {
         })
         .disable_help_flag(true)
         .help_template(
-            "`admin`, `migrate` and `archive replay` take all of these. `console` and `bench` take \
-             the security options, and `health` those for TLS.\n\n{all-args}",
+            "`admin`, `migrate` and `archive replay` take all of these. `console` takes the security \
+             options, `bench` also --context, and `health` those for TLS.\n\n{all-args}",
         )
         .render_help();
     crate::say::answer(help.to_string().as_bytes()).map(drop)

@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Resource as _;
 use kube::api::{Patch, PatchParams, PostParams};
-use rmq_admin::Position;
+use rmq_admin::{InvalidPosition, Position};
 use rmq_operator::build::Names;
 use rmq_operator_api::DurationText;
 use rmq_operator_api::keys::{ANNOTATION_CORDON, ANNOTATION_PAUSE};
@@ -176,15 +176,17 @@ pub(super) struct ResetArgs {
 }
 
 fn place(text: &str) -> anyhow::Result<(ResetPlace, Option<Time>)> {
-    match crate::admin::time::position(text)? {
-        Position::Earliest => Ok((ResetPlace::First, None)),
-        Position::Latest => Ok((ResetPlace::Last, None)),
-        Position::Time(time) => {
+    match crate::admin::time::position(text) {
+        Ok(Position::Earliest) => Ok((ResetPlace::First, None)),
+        Ok(Position::Latest) => Ok((ResetPlace::Last, None)),
+        Err(InvalidPosition::Time(error)) => Err(error.into()),
+        Ok(Position::Time(time)) => {
             let time = jiff::Timestamp::from_millisecond(time.millis())?;
             Ok((ResetPlace::Time, Some(Time(time))))
         }
-        Position::Offset(_) | Position::Last(_) => anyhow::bail!(
-            "expected earliest, latest, an age or a time; for the offset of one queue, use \
+        // The usual errors offer positions that an Operation cannot hold.
+        Ok(Position::Offset(_) | Position::Last(_)) | Err(_) => anyhow::bail!(
+            "expected earliest, latest, an age such as 10m, or a time; for last:10 or offset:42, use \
              `kubectl rmq admin CLUSTER -- offset reset`"
         ),
     }

@@ -17,6 +17,8 @@ mod keys;
 mod manifests;
 mod status;
 
+pub(crate) use manifests::export;
+
 use anyhow::Context as _;
 use clap::Subcommand;
 use rmq_admin::{Inventory, NameServerError, Scope, TargetError};

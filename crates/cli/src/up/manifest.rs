@@ -44,6 +44,7 @@ pub(crate) fn read(path: &Path) -> anyhow::Result<Manifest> {
 
 /// Names a character that only looks like ASCII, in what the error quotes or near its line.
 pub(super) fn explained(bytes: &[u8], error: ManifestError) -> anyhow::Error {
+    let error = at_section(bytes, &error).unwrap_or(error);
     let near = || match &error {
         ManifestError::Malformed { line, .. } => {
             typed::note_near(&rmq_config::decode(bytes).ok()?, *line as usize)
@@ -54,6 +55,42 @@ pub(super) fn explained(bytes: &[u8], error: ManifestError) -> anyhow::Error {
         Some(note) => anyhow::anyhow!("{error}; {note}"),
         None => error.into(),
     }
+}
+
+/// The error of a missing field, moved from the last key of its section, where the parser notices it, to the section's
+/// first line.
+fn at_section(bytes: &[u8], error: &ManifestError) -> Option<ManifestError> {
+    let ManifestError::Malformed {
+        line,
+        column,
+        message,
+    } = error
+    else {
+        return None;
+    };
+    let text = rmq_config::decode(bytes).ok()?;
+    let indent = |text: &str| (text.len() - text.trim_start().len()) as u64;
+    let is_blank = |text: &str| text.trim().is_empty() || text.trim_start().starts_with('#');
+    let lines = (1..=*line).zip(text.lines());
+    let mut lines: Vec<_> = lines.filter(|(_, text)| !is_blank(text)).collect();
+    let depth = indent(lines.pop()?.1);
+    // A section in braces begins on the line of its key.
+    if !message.starts_with("missing field") || depth + 1 != *column {
+        return None;
+    }
+    let mut above = lines
+        .iter()
+        .rev()
+        .take_while(|(_, text)| !text.starts_with("---"));
+    let (line, first) = match depth {
+        0 => above.last()?,
+        _ => above.find(|(_, text)| indent(text) < depth)?,
+    };
+    Some(ManifestError::Malformed {
+        line: *line,
+        column: indent(first) + 1,
+        message: message.clone(),
+    })
 }
 
 /// The text with the note on such a character in it.

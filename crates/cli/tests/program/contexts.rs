@@ -80,6 +80,13 @@ fn sent_by(command: impl FnOnce(&str) -> Command) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
+fn bench_uses_the_current_context(home: &Home, broker: &str) {
+    let bench = "bench send -c 1 --warmup 0s -d 20ms";
+    home.run(&format!("{bench} {broker}"));
+    let without = outcome(&mut home.command(&format!("{bench} {broker} --context=")));
+    assert!(!without.status.success(), "{without:?}");
+}
+
 #[test]
 fn a_context_reaches_its_cluster_and_its_credentials_reach_no_other() {
     let cluster = Cluster::of(SECURED);
@@ -101,6 +108,8 @@ fn a_context_reaches_its_cluster_and_its_credentials_reach_no_other() {
     let brokers = lines(&home.run("admin --timeout 30 -ojson group create billing"));
     let broker = brokers[0]["servers"][0]["address"].as_str().unwrap();
     home.run(&format!("admin --timeout 30 group list --broker {broker}"));
+
+    bench_uses_the_current_context(&home, broker);
 
     // Flags win, and another user does not get the context's password.
     let other = refusal_of(&mut home.command("admin group list --access-key guest"));
@@ -129,6 +138,7 @@ fn a_context_reaches_its_cluster_and_its_credentials_reach_no_other() {
         "admin group list --broker",
         "admin controller --controllers",
         "migrate copy-kv --to",
+        "bench send --context prod",
     ] {
         assert_eq!(
             sent_by(|other| home.command(&format!("{flags} {other}"))),

@@ -1,7 +1,9 @@
 //! The daily questions, each asked with one command.
 
 mod check;
+mod consumers;
 mod cost;
+mod settings;
 
 use crate::cluster::{Cluster, assert_success, lines};
 use crate::program::{Running, outcome, run, write};
@@ -161,6 +163,13 @@ fn a_message_group_keeps_to_one_queue_and_a_file_is_one_message() {
     assert_eq!(bodies(cluster.json(&["find", "seven"])), [pretty]);
     let first = cluster.one(&["tail", "orders", "--from", "earliest"]);
     assert_eq!(first["properties"]["__SHARDINGKEY"], "ann");
+
+    let warns = |flags: &[&str]| {
+        let output = cluster.output(&[&["send", "orders", "x"], flags].concat());
+        assert_success(&output);
+        String::from_utf8_lossy(&output.stderr).contains("is a FIFO topic")
+    };
+    assert!(warns(&[]) && !warns(&["--message-group", "ann"]));
 }
 
 #[test]

@@ -32,6 +32,10 @@ fn every_kind_of_position_selects_its_messages() {
     }
     for (to, offset) in [
         ("latest", 3),
+        ("last:1", 2),
+        ("last:9", 0),
+        ("last:2 -b broker-0 -q 0", 1),
+        ("last:1 --dry-run", 2),
         ("2h", 0),
         ("offset:2 -b broker-0 -q 0", 2),
         ("earliest", 0),

@@ -226,6 +226,11 @@ fn text(view: &GroupView<'_>) -> String {
     if view.findings.is_empty() && view.state.state == GroupState::Lagging {
         parts.push(format!("warning (Lagging): {}", GroupState::LAGGING_ADVICE));
     }
+    parts.extend(falling_behind(
+        view.state.state,
+        view.rates,
+        settings.patience,
+    ));
     let unchecked = view.unchecked.iter();
     parts.push(
         unchecked
@@ -233,4 +238,52 @@ fn text(view: &GroupView<'_>) -> String {
             .join("\n"),
     );
     paragraphs(parts)
+}
+
+/// Explains a healthy state beside rates at which the group does not catch up. A burst or a long job looks the same at first.
+fn falling_behind(
+    state: GroupState,
+    rates: Option<RatesView>,
+    patience: GroupPatience,
+) -> Option<String> {
+    let rates = rates
+        .filter(|it| state == GroupState::Healthy && it.never_catches_up())?
+        .rates;
+    let wait = patience
+        .millis()
+        .map_or_else(|| "1m".to_owned(), |_| patience.to_string());
+    (rates.arriving > rates.finished).then(|| {
+        format!(
+            "note: more arrives than the group finishes. That may be a burst, so it counts as lagging only once the \
+             messages that it finishes have waited for {wait}."
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use rmq_admin::Rates;
+
+    use super::*;
+
+    #[test]
+    fn a_healthy_group_that_falls_behind_is_told_when_it_will_count_as_lagging() {
+        let note = |state, finished, patience: &str| {
+            let arriving = 7.6;
+            let rates = RatesView::new(Rates { arriving, finished }, 500);
+            falling_behind(state, Some(rates), patience.parse().unwrap())
+        };
+        assert!(
+            note(GroupState::Healthy, 5.0, "default")
+                .unwrap()
+                .ends_with("for 1m.")
+        );
+        assert!(
+            note(GroupState::Healthy, 5.0, "2h")
+                .unwrap()
+                .ends_with("for 2h.")
+        );
+        assert_eq!(note(GroupState::Healthy, 9.0, "default"), None);
+        assert_eq!(note(GroupState::Lagging, 5.0, "default"), None);
+    }
 }

@@ -4,6 +4,7 @@
 //! note. A password is printed only on request, and only in a Secret.
 
 mod cluster;
+pub(crate) mod export;
 mod objects;
 #[cfg(test)]
 mod tests;
@@ -88,6 +89,14 @@ impl Draft<'_> {
         object["spec"] = spec;
         self.objects.push(object);
     }
+
+    fn print(&self, out: Output) -> anyhow::Result<()> {
+        write_line(&text(&self.objects, out)?)?;
+        for note in &self.notes {
+            say!("note: {}", visible(note));
+        }
+        Ok(())
+    }
 }
 
 pub(super) async fn run(
@@ -103,12 +112,7 @@ pub(super) async fn run(
         added.with_context(|| path.display().to_string())?;
     }
     let inventory = args.old.read(connect).await?;
-    let draft = draft(&inventory, &args.wishes, plain)?;
-    write_line(&text(&draft.objects, out)?)?;
-    for note in draft.notes {
-        say!("note: {}", visible(&note));
-    }
-    Ok(())
+    draft(&inventory, &args.wishes, plain)?.print(out)
 }
 
 fn draft<'a>(
@@ -124,11 +128,8 @@ fn draft<'a>(
             );
         }
     }
-    let mut names = wishes.namespace.iter().chain(&wishes.credentials_secret);
-    if let Some(name) =
-        names.find(|name| object_name(&name.replace('.', "-")) != name.replace('.', "-"))
-    {
-        bail!("{name:?} is not a valid name in Kubernetes; use lower-case letters, digits and '-'");
+    for name in wishes.namespace.iter().chain(&wishes.credentials_secret) {
+        check_kubernetes_name(name)?;
     }
     let report = judge(inventory);
     let blocking = report
@@ -158,6 +159,15 @@ fn draft<'a>(
     objects::add_consumer_groups(&mut draft);
     users::add(&mut draft, plain)?;
     Ok(draft)
+}
+
+fn check_kubernetes_name(name: &str) -> anyhow::Result<()> {
+    let plain = name.replace('.', "-");
+    ensure!(
+        object_name(&plain) == plain,
+        "{name:?} is not a valid name in Kubernetes; use lower-case letters, digits and '-'"
+    );
+    Ok(())
 }
 
 /// The name itself if Kubernetes accepts it. Otherwise a hash keeps it apart from names that differ only in what

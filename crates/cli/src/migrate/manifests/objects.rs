@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rmq_admin::{GroupMode, Inventory, LiteExpiry, RetryDelays};
+use rmq_admin::{GroupMode, GroupPatience, Inventory, LiteExpiry, RetryDelays};
 use rmq_operator_api::{
     LiteMode, LiteSpec, TopicPermission, TopicType, keys::ANNOTATION_COPIED_ON,
 };
 use rmq_protocol::body::{MessageRequestMode, SubscriptionGroupConfig, TopicConfig};
-use rmq_protocol::lite::Binding;
+use rmq_protocol::{lite::Binding, order::is_kept, retention::Retention};
 use rmq_types::system;
 use serde_json::{Value, json};
 
@@ -77,6 +77,12 @@ fn topic_spec(name: &str, topic: &TopicConfig) -> Spec {
     if kind == Some(TopicType::Lite) && expiry != LiteExpiry::Never {
         spec["liteTopicExpiry"] = json!(expiry);
     }
+    if let Some(retention) = Retention::of(&topic.attributes) {
+        spec["retention"] = json!(retention.to_string());
+    }
+    if is_kept(&topic.attributes) {
+        spec["keepOrder"] = json!(true);
+    }
     let has_queues = (write, read) == (topic.write_queue_nums, topic.read_queue_nums);
     (spec, has_queues && kind.is_some() && permission.is_some())
 }
@@ -87,6 +93,13 @@ pub(super) fn add_consumer_groups(draft: &mut Draft<'_>) {
     for (name, group) in inventory.masters().flat_map(|(_, master)| &master.groups) {
         if !system::is_system_group(name) {
             all.entry(name).or_default().push(group_spec(name, group));
+        }
+    }
+    for (name, specs) in &mut all {
+        if let Some(retention) = dead_letter_retention(inventory, name) {
+            for (spec, _) in specs {
+                spec["deadLetterRetention"] = json!(retention.to_string());
+            }
         }
     }
     let mut carried = Vec::new();
@@ -121,6 +134,15 @@ pub(super) fn add_consumer_groups(draft: &mut Draft<'_>) {
             names_of(mixed)
         ));
     }
+}
+
+/// The longest of any broker group. Those on which the consumer group has no dead letters may lack the topic.
+fn dead_letter_retention(inventory: &Inventory, group: &str) -> Option<Retention> {
+    let name = system::dlq_topic(group);
+    let topics = inventory
+        .masters()
+        .filter_map(|(_, master)| master.topics.get(&name));
+    topics.filter_map(|it| Retention::of(&it.attributes)).max()
 }
 
 /// For each group that has a mode for some topic, the modes of all the topics that it is known to read.
@@ -167,6 +189,9 @@ fn group_spec(name: &str, group: &SubscriptionGroupConfig) -> Spec {
         !is_both && (retries, queues) == (group.retry_max_times, group.retry_queue_nums);
     if group.mode().is_some() {
         spec["mode"] = json!(GroupMode::of(group));
+    }
+    if GroupPatience::of(group).millis().is_some() {
+        spec["patience"] = json!(GroupPatience::of(group));
     }
     match RetryDelays::of(group).checked() {
         Ok(delays) if delays.is_default() => {}

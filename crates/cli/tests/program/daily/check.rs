@@ -106,3 +106,23 @@ fn a_misspelt_kind_is_a_problem_although_the_other_objects_are_right() {
         assert!(problems.contains(hint), "{kind}: {problems}");
     }
 }
+
+#[test]
+fn a_missing_field_is_reported_at_the_first_line_of_its_section() {
+    let spec = "\n  nameServer:\n    replicas: 1\n  # The brokers\n  brokers:\n    groups: 1";
+    let no_spec = "---\napiVersion: rocketmq.rs/v1alpha1\nkind: Topic\nmetadata: {name: a}\n";
+    let in_braces = object("Topic", "a", "{writeQueues: 1}");
+    let files = [
+        &object("RocketMQCluster", "shop", spec),
+        no_spec,
+        &in_braces,
+    ];
+    let problems = check(&files)["problems"].to_string();
+    for expected in [
+        "0.yaml: line 5, column 1: missing field `version`",
+        "1.yaml: line 2, column 1: missing field `spec`",
+        "2.yaml: line 5, column 8: missing field `cluster`",
+    ] {
+        assert!(problems.contains(expected), "{expected}: {problems}");
+    }
+}

@@ -32,6 +32,8 @@ jobs:
           - "cargo xtask test kubernetes-soak::"
           - "cargo build --release && ROCKETMQ_BIN=target/release/rocketmq cargo xtask test large::"
           - "rustup target add aarch64-unknown-linux-gnu && cargo xtask test arm64::"
+          - "cargo xtask test long::"
+          - cargo build --workspace --bins && cargo build --release && target/debug/rmq-e2e long --duration 4h --seed "$SEED"
           - cargo xtask fuzz
           - cargo build --workspace --bins && target/debug/rmq-e2e campaign --seed "$SEED" --faults 500
           - cargo build --workspace --bins && target/debug/rmq-e2e lifecycle --seed "$SEED"

@@ -53,6 +53,10 @@ enum Command {
     ///
     /// A life that fails keeps its folder, and is reduced to the few steps that repeat the failure.
     Lifecycle(suite::LifecycleOptions),
+    /// Run the production example under official clients and random faults, for any length of time
+    ///
+    /// It fails if a message is dropped, or if a server's memory, descriptors, files or stored bytes keep growing.
+    Long(suite::LongOptions),
     /// The `compare` commands, which `cargo xtask bench` runs
     #[command(external_subcommand)]
     Compare(Vec<String>),
@@ -77,6 +81,10 @@ fn main() -> ExitCode {
         Command::Compare(words) => forward(&words),
         Command::Campaign(options) => suite::run_campaign(&options),
         Command::Lifecycle(options) => suite::run_lifecycle(&options),
+        Command::Long(options) => suite::run_long(&options).and_then(|figures| {
+            writeln!(std::io::stdout(), "passed: {figures}")?;
+            Ok(true)
+        }),
         Command::Run {
             suite,
             against,

@@ -21,6 +21,7 @@ pub mod large;
 pub(crate) mod lifecycle;
 mod lite;
 mod lite_limits;
+mod long;
 mod manual;
 pub(crate) mod migration;
 mod order;
@@ -45,6 +46,7 @@ pub(crate) use failover::{Endurance, Said};
 pub use fixtures::trio::Trio;
 pub use harness::test;
 pub use lifecycle::{LifecycleOptions, run_lifecycle};
+pub use long::{LongOptions, run_long};
 pub use runner::{Suite, run};
 pub(crate) use table::Chosen;
 

@@ -10,8 +10,8 @@ use super::runner::{List, Suite};
 use super::table::names;
 use super::{
     admin_java, archive, arm64, clients, console, differential, durability, failover, first_run,
-    kill, laptop, large, lifecycle, lite, lite_limits, manual, migration, order, outages, quotas,
-    security, sql, stalls, stuck, swap, unnoticed,
+    kill, laptop, large, lifecycle, lite, lite_limits, long, manual, migration, order, outages,
+    quotas, security, sql, stalls, stuck, swap, unnoticed,
 };
 use crate::kubernetes::{self, Set};
 
@@ -104,6 +104,9 @@ pub(super) const SUITES: &[Suite] = &[
     Suite::new("large", "A large, old group through its life. It needs a release build",
         |it| large::life::run(it.chosen))
         .lists(|| Ok(names(large::life::PASSES))).ignored(),
+    Suite::new("long", "The production example for twenty minutes, and a planted leak that must fail such a run",
+        |it| Ok(it.chosen.in_turn(long::TESTS, |(_, play)| play())))
+        .lists(|| Ok(names(long::TESTS))).ignored(),
     Suite::new("upgrade", "A cluster of an earlier commit, rolled to this code under load",
         |it| durability::run_upgrade(it.chosen))
         .lists(|| Ok(names(durability::upgrade::CASES))).draws(OfName),

@@ -129,6 +129,7 @@ pub(super) const CATALOGUE: &[Row] = &[
     Row::suite("kubernetes-soak", Weekly, "kubernetes soak").turn(Exclusive).needs(&[Cluster]).after(IMAGE),
     // It needs a release build in `ROCKETMQ_BIN`.
     Row::suite("large", Weekly, "soak").turn(Exclusive).needs(&[Java]),
+    Row::suite("long", Weekly, "soak").turn(Exclusive).needs(&[Java, History]),
     Row::build("build-arm64", Cargo("xtask image --arch arm64 --out target/image/arm64.tar")),
     Row::suite("arm64", Weekly, "release").turn(Exclusive).needs(&[Java, Arm64]).after("build-arm64"),
 ];

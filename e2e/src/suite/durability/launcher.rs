@@ -41,9 +41,18 @@ exec "$here/binary" "$@"
 
 /// Compiles `stall/preload.c` into a folder, and returns the path of the library.
 pub fn build_preload(folder: &Path) -> anyhow::Result<PathBuf> {
-    let source = folder.join("preload.c");
+    compile_library(folder, "preload", include_str!("stall/preload.c"))
+}
+
+/// Compiles C code into a library for `LD_PRELOAD`, and returns its path.
+pub(in crate::suite) fn compile_library(
+    folder: &Path,
+    name: &str,
+    code: &str,
+) -> anyhow::Result<PathBuf> {
+    let source = folder.join(name).with_extension("c");
     let library = source.with_extension("so");
-    fs::write(&source, include_str!("stall/preload.c"))?;
+    fs::write(&source, code)?;
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", "-pthread", "-o"]);
     output(compiler.arg(&library).arg(source).arg("-ldl"))?;
@@ -58,7 +67,7 @@ pub(in crate::suite) struct Launcher {
 
 impl Launcher {
     /// Makes the folder afresh. [`Self::path`] is the binary itself until [`Self::take_over`].
-    pub(super) fn new(root: &Path, binary: &Path) -> anyhow::Result<Self> {
+    pub(in crate::suite) fn new(root: &Path, binary: &Path) -> anyhow::Result<Self> {
         let folder = root.join("launcher");
         if folder.exists() {
             fs::remove_dir_all(&folder)?;
@@ -71,21 +80,21 @@ impl Launcher {
     }
 
     /// The path from which to start `up`.
-    pub(super) fn path(&self) -> PathBuf {
+    pub(in crate::suite) fn path(&self) -> PathBuf {
         self.folder.join("rocketmq")
     }
 
     /// Compiles the library that [stalls](super::stall) a process, and returns its path.
-    pub(super) fn build_preload(&self) -> anyhow::Result<PathBuf> {
+    pub(in crate::suite) fn build_preload(&self) -> anyhow::Result<PathBuf> {
         build_preload(&self.folder)
     }
 
     /// The installed binary.
-    pub(super) fn binary(&self) -> PathBuf {
+    pub(in crate::suite) fn binary(&self) -> PathBuf {
         self.folder.join("binary")
     }
 
-    pub(super) fn take_over(&self) -> anyhow::Result<()> {
+    pub(in crate::suite) fn take_over(&self) -> anyhow::Result<()> {
         let script = self.folder.join("script");
         fs::write(&script, SCRIPT.replace("BEHIND_RELAY", BEHIND_RELAY))?;
         fs::set_permissions(&script, fs::Permissions::from_mode(0o755))?;
@@ -106,26 +115,26 @@ impl Launcher {
     }
 
     /// Keeps the process down once it has ended.
-    pub(super) fn hold(&self, name: &str) -> anyhow::Result<()> {
+    pub(in crate::suite) fn hold(&self, name: &str) -> anyhow::Result<()> {
         fs::write(self.mark(name, "held"), "")?;
         volume::remove(&self.mark(name, "waiting"))
     }
 
     /// Whether the process has ended since [`Self::hold`], and its successor waits for [`Self::release`].
-    pub(super) fn is_waiting(&self, name: &str) -> bool {
+    pub(in crate::suite) fn is_waiting(&self, name: &str) -> bool {
         self.mark(name, "waiting").exists()
     }
 
-    pub(super) fn is_held(&self, name: &str) -> bool {
+    pub(in crate::suite) fn is_held(&self, name: &str) -> bool {
         self.mark(name, "held").exists()
     }
 
-    pub(super) fn release(&self, name: &str) -> anyhow::Result<()> {
+    pub(in crate::suite) fn release(&self, name: &str) -> anyhow::Result<()> {
         Ok(fs::remove_file(self.mark(name, "held"))?)
     }
 
     /// From its next start on, the process listens on [`BEHIND_RELAY`].
-    pub(super) fn relay(&self, name: &str) -> anyhow::Result<()> {
+    pub(in crate::suite) fn relay(&self, name: &str) -> anyhow::Result<()> {
         Ok(fs::write(self.mark(name, "relayed"), "")?)
     }
 

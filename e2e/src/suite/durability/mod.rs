@@ -6,7 +6,7 @@
 mod campaign;
 pub(super) mod controllers;
 pub(super) mod earlier;
-mod launcher;
+pub(super) mod launcher;
 pub mod quorum;
 mod relay;
 pub mod rig;

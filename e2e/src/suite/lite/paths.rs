@@ -112,7 +112,7 @@ pub(super) fn quotas(stage: &mut Stage<'_>) -> anyhow::Result<String> {
     }
     let (proxy, master) = (group.cluster.gateway(), group.master_address()?);
     let order = format!(
-        "send send {proxy} send {UNSIGNED} {COUNT} {} one",
+        "send send {proxy} send {UNSIGNED} {COUNT} {} lite=one",
         10 * RATE
     );
     stage.reader.jobs.order(Library::Grpc, &order)?;

@@ -7,7 +7,11 @@ import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
@@ -20,6 +24,9 @@ public record Job(String kind, String name, String address, String topic, String
     private static final int THREADS = 4;
     private static final int BODY_BYTES = 1000;
     private static final Duration CRAWL = Duration.ofMillis(500);
+
+    /** The clients of each job name, oldest first. Only the thread that reads the orders uses it. */
+    private static final Map<String, Deque<AutoCloseable>> CLIENTS = new HashMap<>();
 
     private static volatile long gate = Long.MAX_VALUE;
     private static volatile PrintStream journal;
@@ -46,6 +53,10 @@ public record Job(String kind, String name, String address, String topic, String
                 gate = Long.parseLong(words.get(1));
                 return;
             }
+            if (words.get(0).equals("stop")) {
+                stop(words.get(1), Integer.parseInt(words.get(2)));
+                return;
+            }
             String user = words.get(4).equals("-") ? null : words.get(4);
             Job job = new Job(words.get(0), words.get(1), words.get(2), words.get(3), user, words.get(5),
                 words.subList(6, words.size()));
@@ -56,6 +67,46 @@ public record Job(String kind, String name, String address, String topic, String
             }
         });
         Runtime.getRuntime().halt(0);
+    }
+
+    /** Lets a later order stop this job's client. */
+    public void stopsBy(AutoCloseable client) {
+        CLIENTS.computeIfAbsent(name, key -> new ArrayDeque<>()).add(client);
+    }
+
+    private static void stop(String name, int kept) {
+        Deque<AutoCloseable> clients = CLIENTS.getOrDefault(name, new ArrayDeque<>());
+        while (clients.size() > kept) {
+            AutoCloseable client = clients.remove();
+            // A client may wait for its servers, which must not hold up the next order.
+            new Thread(() -> {
+                try {
+                    client.close();
+                } catch (Exception e) {
+                    e.printStackTrace();
+                }
+            }).start();
+        }
+        if (clients.isEmpty()) {
+            CLIENTS.remove(name);
+        }
+    }
+
+    /** What a transaction's producer decides, which the label of its message says. */
+    public enum Decision {
+        COMMIT, ROLL_BACK, COMMIT_WHEN_ASKED;
+
+        public static Decision of(byte[] body) {
+            String label = labelOf(body);
+            if (label.startsWith("rollback")) {
+                return ROLL_BACK;
+            }
+            return label.startsWith("open") ? COMMIT_WHEN_ASKED : COMMIT;
+        }
+    }
+
+    public static String labelOf(byte[] body) {
+        return new String(body, 0, Math.min(body.length, 32)).split("\\.")[0];
     }
 
     /** Sends from a few threads, and never repeats a send that failed. */
@@ -84,7 +135,7 @@ public record Job(String kind, String name, String address, String topic, String
         return option("labels").map(list -> list.split(",")).map(all -> all[number % all.length] + number).orElse("");
     }
 
-    private static byte[] body(String label) {
+    public static byte[] body(String label) {
         String start = label.isEmpty() ? "" : label + ".";
         return (start + "x".repeat(BODY_BYTES - start.length())).getBytes(StandardCharsets.US_ASCII);
     }
@@ -96,7 +147,7 @@ public record Job(String kind, String name, String address, String topic, String
 
     /** Handles one delivery, and returns whether it succeeds. */
     public boolean consume(byte[] body, boolean isFirstAttempt) {
-        String label = new String(body, 0, Math.min(body.length, 32)).split("\\.")[0];
+        String label = labelOf(body);
         while (option("blocks").filter(label::startsWith).isPresent()) {
             LockSupport.park();
         }

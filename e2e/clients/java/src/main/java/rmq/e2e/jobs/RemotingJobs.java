@@ -3,6 +3,7 @@ package rmq.e2e.jobs;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.PrintStream;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
@@ -15,7 +16,12 @@ import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.LocalTransactionState;
+import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.client.producer.SendStatus;
+import org.apache.rocketmq.client.producer.TransactionListener;
+import org.apache.rocketmq.client.producer.TransactionMQProducer;
+import org.apache.rocketmq.client.producer.selector.SelectMessageQueueByHash;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.remoting.RPCHook;
@@ -57,15 +63,54 @@ public final class RemotingJobs {
     }
 
     private static void send(Job job) throws MQClientException {
-        DefaultMQProducer producer = new DefaultMQProducer(job.name(), signer(job));
+        boolean isTransactional = job.more().contains("transaction");
+        DefaultMQProducer producer = isTransactional ? transactional(job) : new DefaultMQProducer(job.name(), signer(job));
         producer.setNamesrvAddr(job.address());
         producer.start();
+        job.stopsBy(producer::shutdown);
         job.produce(body -> {
-            SendStatus status = producer.send(new Message(job.topic(), body)).getSendStatus();
-            if (status != SendStatus.SEND_OK) {
-                throw new IllegalStateException("the send's status is " + status);
+            Message message = new Message(job.topic(), body);
+            job.option("level").map(Integer::parseInt).ifPresent(message::setDelayTimeLevel);
+            job.option("delay").map(Long::parseLong).ifPresent(message::setDelayTimeSec);
+            if (isTransactional) {
+                check(producer.sendMessageInTransaction(message, null));
+            } else if (job.more().contains("ordered")) {
+                check(producer.send(message, new SelectMessageQueueByHash(), Thread.currentThread().getName()));
+            } else if (job.more().contains("batch")) {
+                String second = Job.labelOf(body) + "b";
+                check(producer.send(List.of(message, new Message(job.topic(), Job.body(second)))));
+                job.write("done", second);
+            } else {
+                check(producer.send(message));
             }
         });
+    }
+
+    private static void check(SendResult result) {
+        if (result.getSendStatus() != SendStatus.SEND_OK) {
+            throw new IllegalStateException("the send's status is " + result.getSendStatus());
+        }
+    }
+
+    private static TransactionMQProducer transactional(Job job) {
+        TransactionMQProducer producer = new TransactionMQProducer(job.name(), signer(job));
+        producer.setTransactionListener(new TransactionListener() {
+            @Override
+            public LocalTransactionState executeLocalTransaction(Message message, Object argument) {
+                return switch (Job.Decision.of(message.getBody())) {
+                    case COMMIT -> LocalTransactionState.COMMIT_MESSAGE;
+                    case ROLL_BACK -> LocalTransactionState.ROLLBACK_MESSAGE;
+                    case COMMIT_WHEN_ASKED -> LocalTransactionState.UNKNOW;
+                };
+            }
+
+            @Override
+            public LocalTransactionState checkLocalTransaction(MessageExt message) {
+                boolean rollsBack = Job.Decision.of(message.getBody()) == Job.Decision.ROLL_BACK;
+                return rollsBack ? LocalTransactionState.ROLLBACK_MESSAGE : LocalTransactionState.COMMIT_MESSAGE;
+            }
+        });
+        return producer;
     }
 
     private static void consume(Job job) throws MQClientException {
@@ -94,6 +139,7 @@ public final class RemotingJobs {
         }
         job.write("began", "");
         consumer.start();
+        job.stopsBy(consumer::shutdown);
         repeatFirstHeartbeat(consumer);
     }
 

@@ -27,6 +27,8 @@ const OTHER_WORDS: [(&[&str], &str); 5] = [
         "`rocketmq admin offset reset` moves a consumer group",
     ),
 ];
+const OFFSET_DELETION: &str = "offsets are deleted only with their topic, or by `rocketmq admin group delete GROUP \
+    --clean-offsets`. While a consumer group runs without subscribing to a topic, its offsets there count as no lag";
 const PURGE_WORDS: [&str; 3] = ["purge", "trim", "trim-prefix"];
 
 /// What comes closest to emptying a topic. No command does that, because the brokers keep no start of a topic apart from
@@ -62,6 +64,9 @@ pub(super) fn note(error: &clap::Error, arguments: &[&str]) -> Option<String> {
     if is_of_admin && [word, "admin"].contains(&first_argument) {
         return Some(format!("did you mean `rocketmq admin {word}`?"));
     }
+    if word == "offset-delete" || (word == "delete" && arguments.contains(&"offset")) {
+        return Some(OFFSET_DELETION.to_owned());
+    }
     if PURGE_WORDS.contains(&word) {
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "_-%".contains(it);
         let next = arguments.iter().skip_while(|it| **it != word).nth(1);
@@ -87,6 +92,7 @@ mod tests {
                 "`rocketmq admin consume`",
             ),
             ("rocketmq admin group seek billing", "offset reset"),
+            ("rocketmq admin offset delete billing", "--clean-offsets"),
             ("rocketmq context current", "context list"),
         ] {
             let words: Vec<_> = line.split(' ').collect();

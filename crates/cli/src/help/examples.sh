@@ -3,7 +3,8 @@
 ##
 ## An example is a paragraph of two lines: `# ` with a caption, and the command with its subcommands first. Other
 ## paragraphs prepare examples and are not shown. The help of a command with subcommands shows their first examples.
-## Put an example after `exit` only if one host cannot run it or it does not end; there it is only parsed.
+## Put an example after `exit` only if this script cannot run it cheaply. There it is only parsed, and a note says
+## which test runs its command.
 : "${EXAMPLES_CLUSTER:?this script deletes data, and only its test runs it}"
 set -euxo pipefail
 
@@ -325,46 +326,169 @@ echo 'brokerName=broker-a' > broker.conf
 # Check a configuration file, and print every key as the broker would use it
 rocketmq broker --config broker.conf --print-config
 
-exit
+## The following examples name fixed ports and large counts. Each word that is a key of `instead` is replaced, and the
+## words of `more` are added. While `serves` is set, the command keeps running, and `ready` gets its first line.
+unset ROCKETMQ_ACCESS_KEY ROCKETMQ_SECRET_KEY_FILE NAMESRV_ADDR
+trap 'kill $(jobs -p)' EXIT
+free=127.0.0.1:0
+instead=(10000=10 1000=10)
+rocketmq() {
+    local words=() word pair
+    for word in "$@" $more; do
+        for pair in "${instead[@]}"; do
+            if [ "$word" = "${pair%%=*}" ]; then word=${pair#*=}; fi
+        done
+        words+=("$word")
+    done
+    if [ -z "$serves" ]; then
+        command rocketmq "${words[@]}"
+    else
+        mkfifo "$1.out"
+        (exec rocketmq "${words[@]}" > "$1.out" 2>> servers.log) &
+        read -r ready < "$1.out" || { cat servers.log >&2; false; }
+    fi
+}
+field() { sed -E "s/.*\"$1\":\"([^\"]*)\".*/\1/" <<< "$ready"; }
+server="--ready-line --listen $free --http $free"
+serves=1 more=$server
 
 # Run a NameServer on port 9876
 rocketmq namesrv --data ./namesrv
 
+names=$(field address)
+instead+=("127.0.0.1:9876=$names" "old-0:9876;old-1:9876=$names" "old-0:9876=$names" "new-0:9876;new-1:9876=$names")
+instead+=(./store=./new-store)
+more="$server --advertise 127.0.0.1 brokerName=broker-1 mappedFileSizeCommitLog=1048576 maxHashSlotNum=1000 maxIndexNum=4000"
+
 # Run a broker that registers with a NameServer
 rocketmq broker --namesrv-addr 127.0.0.1:9876 --data ./store
 
-# Run a quorum of one controller
-rocketmq controller --peers n0-127.0.0.1:9878 --data ./controller
+instead+=("127.0.0.1:10911=$(field address)" "http://127.0.0.1:5557/readyz=http://$(field health)/readyz")
+more=$server
 
 # Run a proxy on port 8081
 rocketmq proxy --namesrv-addr 127.0.0.1:9876
 
+more="--ready-line --listen $free"
+
 # Run a console that may also change the cluster
 rocketmq console --namesrv 127.0.0.1:9876 --allow-changes
 
-# Run the operator for one namespace
-rocketmq operator --watch-namespaces mq
+more="--addr $free"
+
+# Run the baseline on port 10921
+rocketmq bench floor
+
+instead+=("127.0.0.1:10921=$(grep -Eo '127.0.0.1:[0-9]+' <<< "$ready")")
+serves= more=
 
 # Wait up to 30 seconds until a broker is ready
 rocketmq health http://127.0.0.1:5557/readyz --within 30
 
+# Find out what a Java cluster needs for its migration
+rocketmq migrate check --namesrv 'old-0:9876;old-1:9876'
+
+# Write the manifests that take over from it
+rocketmq migrate manifests --namesrv 'old-0:9876;old-1:9876' > cluster.yaml
+
+# Copy the KV entries to the new NameServers
+rocketmq migrate copy-kv --namesrv old-0:9876 --to 'new-0:9876;new-1:9876'
+
+more="--namesrv $names"
+
 # Stop expecting a broker group that was removed
 rocketmq admin cluster forget --broker-group broker-1
 
-# Have clients on the host reach the broker on port 32768
-rocketmq admin advertise 10911=127.0.0.1:32768
+short="--connections 2 --warmup 0s --duration 20ms"
+more=$short
+
+# Send 10,000 messages a second
+rocketmq bench send 127.0.0.1:10911 --rate 10000
+
+# Use 1,000 lite topics
+rocketmq bench lite 127.0.0.1:10911 --lite-topics 1000
+
+# Send the heartbeats of clients that the broker knows
+rocketmq bench heartbeat 127.0.0.1:10911
+
+# Send to 1,000 topics
+rocketmq bench topics 127.0.0.1:10911 --topics 1000
+
+# Query the routes of 100 topics
+rocketmq bench route 127.0.0.1:9876 --topics 100 --register
+
+more="$short --rounds 1 --drift 100"
+
+# Compare the sends of two brokers
+rocketmq bench compare send 127.0.0.1:10911 --against 127.0.0.1:10921
+
+more="--connections 1 --warmup 0s --fill 32 --once"
+
+# Pull as fast as possible
+rocketmq bench pull 127.0.0.1:10911
+
+more=
+
+# Time 1,000 messages from their send to their delivery
+rocketmq bench latency 127.0.0.1:10911 --count 1000
+
+more="--delay 300ms --spread 200ms"
+
+# Measure how late 10,000 timer messages are
+rocketmq bench timer 127.0.0.1:10911 --count 10000
+
+more="--rounds 1 --kinds connections"
+
+# Compare the cost of 1,000 and of 10,000 waiting requests
+rocketmq bench scale 127.0.0.1:10911 --count 1000
+
+kill $(jobs -p)
+wait
+trap - EXIT
+exit
+
+## tests/program/tls.rs runs a controller, whose peers need a fixed port.
+
+# Run a quorum of one controller
+rocketmq controller --peers n0-127.0.0.1:9878 --data ./controller
+
+## tests/program/up/lite.rs runs this with a connected client.
 
 # Show what a connected client subscribes to
 rocketmq admin lite client agents 10.0.0.7@4711
 
+## tests/program/admin_verbs.rs runs this with an abandoned transaction.
+
 # Have a transaction checked again, by the ID that `transaction list` shows
 rocketmq admin transaction resume "$id" --broker broker-0
+
+## tests/program/integrity.rs runs these after a crash.
+
+# Elect a member that has every message
+rocketmq admin elect --broker-group broker-0
+
+# Show what would be resent of a tail, by the ID that `truncated list` shows
+rocketmq admin truncated resend 1 --dry-run
+
+# Delete a tail, by the ID that `truncated list` shows
+rocketmq admin truncated delete 1
+
+## tests/program/migrate.rs runs this on a DLedger folder.
+
+# Convert the store of a stopped DLedger leader
+rocketmq migrate convert --from /home/rocketmq/store --to ./store
+
+## The test of the manual runs this in docs/develop/traces.md, with a traced client.
 
 # Show who sent and received a message, by the unique ID that its producer got
 rocketmq admin trace "$id"
 
-# Elect a member that has every message
-rocketmq admin elect --broker-group broker-0
+## e2e/src/suite/laptop/compose.rs runs this in a container.
+
+# Have clients on the host reach the broker on port 32768
+rocketmq admin advertise 10911=127.0.0.1:32768
+
+## e2e/src/suite/failover/network/cases.rs runs the first two, and e2e/src/suite/lifecycle the third.
 
 # Add a controller that is already running
 rocketmq admin controller add n3=10.0.0.4:9878
@@ -375,17 +499,7 @@ rocketmq admin controller remove n3
 # Forget a member whose volume is lost
 rocketmq admin controller forget --broker-group broker-0 --id 2
 
-# Show what would be resent of a tail, by the ID that `truncated list` shows
-rocketmq admin truncated resend 1 --dry-run
-
-# Delete a tail, by the ID that `truncated list` shows
-rocketmq admin truncated delete 1
-
-# Find out what a Java cluster needs for its migration
-rocketmq migrate check --namesrv 'old-0:9876;old-1:9876'
-
-# Write the manifests that take over from it
-rocketmq migrate manifests --namesrv 'old-0:9876;old-1:9876' > cluster.yaml
+## e2e/src/suite/migration runs these beside a Java master.
 
 # Show how far a new broker has copied the old one
 rocketmq migrate status --broker new-0:10911
@@ -396,53 +510,21 @@ rocketmq migrate cutover --broker new-0:10911 --ordered-topics orders
 # Give the writes back to the old master
 rocketmq migrate abort --broker new-0:10911
 
-# Copy the KV entries to the new NameServers
-rocketmq migrate copy-kv --namesrv old-0:9876 --to 'new-0:9876;new-1:9876'
-
-# Convert the store of a stopped DLedger leader
-rocketmq migrate convert --from /home/rocketmq/store --to ./store
-
-# Send 10,000 messages a second
-rocketmq bench send 127.0.0.1:10911 --rate 10000
-
-# Pull as fast as possible
-rocketmq bench pull 127.0.0.1:10911
+## These fail unless messages arrive in time. e2e/benchmarks runs them.
 
 # Pop and acknowledge as fast as possible
 rocketmq bench pop 127.0.0.1:10911
 
-# Time 1,000 messages from their send to their delivery
-rocketmq bench latency 127.0.0.1:10911 --count 1000
-
 # Measure what unacknowledged messages cost
 rocketmq bench expire 127.0.0.1:10911
-
-# Measure how late 10,000 timer messages are
-rocketmq bench timer 127.0.0.1:10911 --count 10000
-
-# Use 1,000 lite topics
-rocketmq bench lite 127.0.0.1:10911 --lite-topics 1000
 
 # Send and receive through a proxy
 rocketmq bench grpc 127.0.0.1:8081
 
-# Query the routes of 100 topics
-rocketmq bench route 127.0.0.1:9876 --topics 100 --register
+## e2e/src/kubernetes runs the operator and these commands.
 
-# Send the heartbeats of clients that the broker knows
-rocketmq bench heartbeat 127.0.0.1:10911
-
-# Send to 1,000 topics
-rocketmq bench topics 127.0.0.1:10911 --topics 1000
-
-# Compare the cost of 1,000 and of 10,000 waiting requests
-rocketmq bench scale 127.0.0.1:10911 --count 1000
-
-# Run the baseline on port 10921
-rocketmq bench floor
-
-# Compare the sends of two brokers
-rocketmq bench compare send 127.0.0.1:10911 --against 127.0.0.1:10921
+# Run the operator for one namespace
+rocketmq operator --watch-namespaces mq
 
 # Show the cluster shop
 kubectl rmq status shop
@@ -468,12 +550,6 @@ kubectl rmq restart shop --broker-group 0
 # Make a replica the master
 kubectl rmq switchover shop --broker-group 0
 
-# Keep the log of one pod, and give up what only the others have
-kubectl rmq elect shop --broker-group 0 --to shop-broker-0-1 --acknowledge-data-loss
-
-# Give a replica an empty volume
-kubectl rmq replace shop --pod shop-broker-0-1
-
 # Empty a broker group before removing it
 kubectl rmq drain shop --broker-group 1
 
@@ -489,14 +565,25 @@ kubectl rmq reset-offsets shop --consumer-group billing --topic orders --to 2h
 # Stop writes before a standby takes over
 kubectl rmq seal shop
 
-# Accept writes again
-kubectl rmq unseal shop
-
 # Have the standby take over
 kubectl rmq promote shop-standby
 
 # Take over one broker group, and keep the order of one topic
 kubectl rmq cutover shop --broker-group broker-a --ordered-topics orders
+
+# Write a report
+kubectl rmq report shop --output report.tar.gz
+
+## No test runs these through the plugin.
+
+# Keep the log of one pod, and give up what only the others have
+kubectl rmq elect shop --broker-group 0 --to shop-broker-0-1 --acknowledge-data-loss
+
+# Give a replica an empty volume
+kubectl rmq replace shop --pod shop-broker-0-1
+
+# Accept writes again
+kubectl rmq unseal shop
 
 # Give the writes back to the Java master
 kubectl rmq abort-cutover shop --broker-group broker-a
@@ -509,6 +596,3 @@ kubectl rmq resume shop
 
 # Print the last 50 lines of each master
 kubectl rmq logs shop --masters --tail 50
-
-# Write a report
-kubectl rmq report shop --output report.tar.gz

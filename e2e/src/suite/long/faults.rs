@@ -92,7 +92,7 @@ impl Faults<'_> {
     }
 
     fn pause_between(&mut self, least_seconds: u64, most_seconds: u64) -> bool {
-        let seconds = least_seconds + self.chance.below(most_seconds - least_seconds + 1);
+        let seconds = self.chance.between(least_seconds, most_seconds);
         self.clock.pause(Duration::from_secs(seconds))
     }
 

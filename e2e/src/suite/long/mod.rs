@@ -25,7 +25,7 @@ mod usage;
 
 use super::durability::earlier::{self, Profile, RELEASE_0_4};
 use super::durability::launcher::compile_library;
-use super::fixtures::chance::Chance;
+use super::fixtures::chance::{self, Chance};
 use crate::cluster::{program, project_root};
 use anyhow::Context as _;
 use faults::Faults;
@@ -74,7 +74,7 @@ impl LongOptions {
     fn short(name: &str, duration: Duration) -> Self {
         Self {
             duration,
-            seed: 1,
+            seed: chance::seed(),
             no_upgrade: false,
             plant_leak: false,
             out: Some(default_folder().join(name)),

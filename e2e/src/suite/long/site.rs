@@ -4,7 +4,8 @@
 //! more user.
 
 use super::streams::Stream;
-use crate::cluster::{self, Cluster, program, project_root};
+use crate::access::password_of;
+use crate::cluster::{self, Cluster, manifest, program};
 use crate::poll::until_every;
 use crate::process::output;
 use crate::suite::archive::retention::aging::log_files;
@@ -23,7 +24,7 @@ use std::time::{Duration, SystemTime};
 
 /// The longest time for which a cluster may need to heal.
 const HEALING: Duration = Duration::from_mins(3);
-const APPLICATION: &str = "application";
+const APPLICATION: &str = "all-topics";
 const RETENTION_HOURS: u64 = 1;
 
 #[derive(Clone, Debug)]
@@ -74,25 +75,25 @@ pub(super) struct Site {
     pub(super) cluster: Cluster,
     pub(super) launcher: Launcher,
     pub(super) servers: Vec<Server>,
-    password: String,
 }
 
 impl Site {
     /// Starts the cluster with a binary, and perhaps with a library that is loaded into every server.
     pub(super) fn start(binary: &Path, preload: Option<&Path>) -> anyhow::Result<Self> {
         let root = tempfile::tempdir().context("no temporary folder")?;
-        let manifest_path = root.path().join("manifest.yaml");
-        fs::write(&manifest_path, manifest()?)?;
         let launcher = Launcher::new(root.path(), binary)?;
         let mut command = Command::new(launcher.path());
         command.envs(preload.map(|library| ("LD_PRELOAD", library)));
-        let arguments = ["--restart-wait-max", "1", "--no-console"];
-        let mut cluster = Cluster::up_by(command, root, &manifest_path, &arguments)?;
-        cluster.keep_data();
+        let cluster = Cluster::builder(production_manifest()?)
+            .command(command)
+            .folder(root)
+            .users([APPLICATION])
+            .restart_within(1)
+            .without_console()
+            .kept_on_failure()
+            .start()?;
         launcher.take_over()?;
-        let password = cluster.data_dir().join("security/users").join(APPLICATION);
         Ok(Self {
-            password: fs::read_to_string(password)?.trim().to_owned(),
             servers: servers(&cluster),
             launcher,
             cluster,
@@ -123,7 +124,8 @@ impl Site {
             Library::Grpc => self.cluster.gateway().to_owned(),
             Library::Java | Library::Go => self.cluster.name_servers(),
         };
-        format!("{address} {} {APPLICATION} {}", stream.topic, self.password)
+        let password = password_of(APPLICATION);
+        format!("{address} {} {APPLICATION} {password}", stream.topic)
     }
 
     /// Runs `rocketmq admin -o json` as the example's administrator.
@@ -274,8 +276,8 @@ fn servers(cluster: &Cluster) -> Vec<Server> {
     all
 }
 
-fn manifest() -> anyhow::Result<String> {
-    let example = fs::read_to_string(project_root().join("examples/production.yaml"))?;
+fn production_manifest() -> anyhow::Result<String> {
+    let example = manifest::example("production.yaml")?;
     let mut objects: Vec<Value> = serde_saphyr::from_multiple(&example)?;
     let cluster = objects.first_mut().context("the example is empty")?;
     let name = cluster["metadata"]["name"].clone();

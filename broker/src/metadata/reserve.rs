@@ -7,7 +7,7 @@
 
 use std::{
     fs::File,
-    io::{self, Read as _},
+    io::{self, Write as _},
     path::{Path, PathBuf},
 };
 
@@ -74,7 +74,8 @@ impl Reserve {
         }
         let mut file = File::options().create(true).append(true).open(path)?;
         if wanted > size {
-            return io::copy(&mut io::repeat(0).take(wanted - size), &mut file).map(drop);
+            // A dev build of `io::repeat` fills byte by byte, which slows the start of every test's broker.
+            return file.write_all(&vec![0; (wanted - size) as usize]);
         }
         tracing::warn!(
             left = wanted,

@@ -6,7 +6,7 @@ use clap::{Arg, Command, CommandFactory as _};
 use std::fmt::Write as _;
 use std::path::Path;
 
-const REGENERATE: &str = "RMQ_GOLDEN=write cargo test --bin rocketmq cli_reference";
+const REGENERATE: &str = "cargo xtask generate";
 
 const INTRODUCTION: &str = "\
 # Command-line reference

@@ -274,7 +274,7 @@ fn a_dledger_store_is_refused_before_anything_is_written() {
 }
 
 const REFERENCE_HEAD: &str = "\
-<!-- Generated from the key tables: RMQ_GOLDEN=write cargo test --test program key_reference -->
+<!-- Generated from the key tables: cargo xtask generate -->
 # Configuration keys
 
 Every key of the [broker](#broker), [NameServer](#nameserver), [controller](#controller) and [proxy](#proxy).
@@ -295,5 +295,5 @@ fn the_key_reference_is_what_the_tables_say() {
     ] {
         write!(text, "\n## {role}\n\n{keys}").unwrap();
     }
-    assert_reference_is_current("config-keys.md", &text, "key_reference");
+    assert_reference_is_current("config-keys.md", &text);
 }

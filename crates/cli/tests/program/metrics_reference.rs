@@ -13,7 +13,7 @@ use std::path::Path;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 const HEAD: &str = "\
-<!-- Generated from running servers: RMQ_GOLDEN=write cargo test --test program metrics_reference -->
+<!-- Generated from running servers: cargo xtask generate -->
 # Metrics
 
 Every metric of the [broker](#broker), [NameServer](#nameserver), [controller](#controller), [proxy](#proxy) and
@@ -404,5 +404,5 @@ fn the_metrics_reference_lists_every_metric_as_it_is_served() {
     add_descriptions(&mut metrics);
     assert_complete(&metrics);
     let text = render(&metrics);
-    assert_reference_is_current("metrics.md", &text, "metrics_reference");
+    assert_reference_is_current("metrics.md", &text);
 }

@@ -231,17 +231,13 @@ pub(crate) fn write(dir: &Path, name: &str, text: &str) -> String {
 }
 
 /// Compares a generated page of `docs/reference` with `text`, or writes it if `RMQ_GOLDEN=write` is set.
-/// `test` selects the calling test, for the remedy in the failure message.
 #[track_caller]
-pub(crate) fn assert_reference_is_current(page: &str, text: &str, test: &str) {
+pub(crate) fn assert_reference_is_current(page: &str, text: &str) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
     let file = folder.join(page);
     if std::env::var_os("RMQ_GOLDEN").is_some_and(|value| value == "write") {
         std::fs::write(&file, text).unwrap();
     }
     let is_current = std::fs::read_to_string(&file).unwrap() == text;
-    assert!(
-        is_current,
-        "run: RMQ_GOLDEN=write cargo test --test program {test}"
-    );
+    assert!(is_current, "{page} is stale: run `cargo xtask generate`");
 }

@@ -114,7 +114,7 @@ impl AdminClient {
 }
 
 fn consumers(group: &GroupName, members: ConsumerConnection) -> Vec<ClientConnection> {
-    let mut topics = Vec::from_iter(members.subscription_table.into_keys());
+    let mut topics: Vec<_> = members.subscription_table.into_keys().collect();
     topics.retain(|it| holds_originals(it));
     let all = members
         .connection_set

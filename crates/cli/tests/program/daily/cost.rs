@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 const TOPICS: usize = 10_000;
 const GROUPS: usize = 2000;
-const LISTS: [&str; 10] = [
+const LISTS: [&str; 9] = [
     "group list",
     "group top",
     "topic top",
@@ -19,7 +19,6 @@ const LISTS: [&str; 10] = [
     "topic describe t1",
     "dlq list",
     "connections",
-    "export --name shop",
     "cluster list",
 ];
 

@@ -43,21 +43,6 @@ impl Cluster {
         Builder::new(manifest.into())
     }
 
-    /// The builder's short form for a manifest that is in a file.
-    pub(crate) fn up_by(
-        command: std::process::Command,
-        data: tempfile::TempDir,
-        manifest: &Path,
-        arguments: &[&str],
-    ) -> anyhow::Result<Self> {
-        let builder = Self::builder(std::fs::read_to_string(manifest)?);
-        builder
-            .command(command)
-            .folder(data)
-            .arguments(arguments)
-            .start()
-    }
-
     /// Its manifest, without what the test has drawn.
     pub(crate) fn manifest(&self) -> &str {
         &self.manifest

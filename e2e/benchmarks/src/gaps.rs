@@ -107,12 +107,11 @@ impl Cluster {
         Applications::create_topics(|arguments| trio.group.admin_verb(arguments).map(drop))?;
         let nodes = &trio.group.cluster;
         let name_servers = nodes.addresses(Role::NameServer).join(";");
-        let (process, proxy) = match &java {
-            Some(tools) => start_gateway(tools, nodes.folder.path(), &name_servers, CLUSTER)?,
-            None => {
-                let proxy = Server::proxy(nodes.folder.path(), &name_servers, &[])?;
-                (proxy.process, proxy.address)
-            }
+        let (process, proxy) = if let Some(tools) = &java {
+            start_gateway(tools, nodes.folder.path(), &name_servers, CLUSTER)?
+        } else {
+            let proxy = Server::proxy(nodes.folder.path(), &name_servers, &[])?;
+            (proxy.process, proxy.address)
         };
         let mut load = start_clients(&Endpoints {
             name_servers,

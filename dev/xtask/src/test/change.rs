@@ -42,7 +42,7 @@ const COSTLY: &[Costly] = &[
     },
     Costly {
         prefix: "rocketmq::program::",
-        except: &["cluster::", "config_files::"],
+        except: &["gateway::", "config_files::"],
         subjects: &[
             "crates/cli/",
             "crates/admin/",
@@ -142,11 +142,11 @@ impl Change {
 
     /// What it found, for the start of a run.
     pub(super) fn chosen(&self) -> String {
-        let list = |names: &BTreeSet<String>| match Vec::from_iter(names.iter().cloned()).join(", ")
-        {
-            text if text.is_empty() => "none".to_owned(),
-            text => text,
-        };
+        let list =
+            |names: &BTreeSet<String>| match names.iter().cloned().collect::<Vec<_>>().join(", ") {
+                text if text.is_empty() => "none".to_owned(),
+                text => text,
+            };
         format!(
             "changed files: {}\ntouched crates: {}\ntheir dependents: {}",
             self.files.len(),
@@ -210,7 +210,7 @@ fn owner<'a>(packages: &'a [Package], file: &str) -> Option<&'a Package> {
 /// The crates that use those of `built`. A use in tests alone does not pass the change on.
 fn dependents<'a>(packages: &'a [Package], mut built: BTreeSet<&'a str>) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    let mut pending = Vec::from_iter(built.iter().copied());
+    let mut pending: Vec<_> = built.iter().copied().collect();
     while let Some(name) = pending.pop() {
         for package in packages {
             for dependency in package.dependencies.iter().filter(|it| it.name == name) {
@@ -283,7 +283,7 @@ mod tests {
         assert!(!other.runs_test(test) && !other.runs_test("rocketmq::program::up::a"));
         assert!(
             other.runs_test("rmq-broker::tests::a")
-                && other.runs_test("rocketmq::program::cluster::a")
+                && other.runs_test("rocketmq::program::gateway::a")
         );
         assert!(
             other

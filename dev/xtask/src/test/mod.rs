@@ -181,8 +181,9 @@ fn suites() -> String {
         } else {
             format!("{depth}, sample in ci")
         };
-        let labels = Vec::from_iter(row.labels()).join(" ");
-        let needs = Vec::from_iter(row.needs.iter().map(|need| format!("{need:?}"))).join(" ");
+        let labels = row.labels().collect::<Vec<_>>().join(" ");
+        let needs = row.needs.iter().map(|need| format!("{need:?}"));
+        let needs = needs.collect::<Vec<_>>().join(" ");
         let line = format!("{:<21} {depth:<19} {labels:<26} {needs}", row.name);
         // Writing to a String does not fail.
         let _ = write!(text, "\n{}", line.trim_end());

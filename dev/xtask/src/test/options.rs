@@ -98,7 +98,7 @@ impl Options {
                 "--depth" => options.given_depth = Some(depth(value()?)?),
                 "--since" => options.since = Some(value()?.to_owned()),
                 "--seed" => {
-                    options.seed = Some(value()?.parse().context("--seed takes a whole number")?)
+                    options.seed = Some(value()?.parse().context("--seed takes a whole number")?);
                 }
                 _ if word.starts_with('-') || word.is_empty() => {
                     anyhow::bail!("`{word}` is no option or filter: see `cargo xtask --help`")

@@ -4,7 +4,7 @@
 //! and their order, not the timing of the processes.
 
 use super::schedule::{Clock, Schedule};
-use super::site::{Server, Site};
+use super::site::{Server, Site, note};
 use crate::poll::until_done;
 use crate::suite::fixtures::chance::Chance;
 use crate::suite::fixtures::group::Role;
@@ -100,7 +100,7 @@ impl Faults<'_> {
     fn roll(&self, binary: &Path) -> anyhow::Result<()> {
         self.site.launcher.install(binary)?;
         for server in &self.site.servers {
-            self.site.note(&format!("upgrade {}", server.name));
+            note(&format!("upgrade {}", server.name));
             self.site.restart(server, Signal::TERM, || Ok(()))?;
         }
         Ok(())
@@ -122,7 +122,7 @@ impl Faults<'_> {
         };
         let candidates: Vec<&Server> = site.servers.iter().filter(fits).collect();
         let server = self.chance.pick(&candidates);
-        site.note(&format!("{fault:?}: {}", server.name));
+        note(&format!("{fault:?}: {}", server.name));
         let signal = match fault {
             Fault::Switchover => {
                 let line = format!("switchover --broker-group {}", group.broker);
@@ -150,7 +150,7 @@ impl Faults<'_> {
 /// Kills every server once, so that each has to open what it has stored over the whole run.
 pub(super) fn kill_each(site: &Site) -> anyhow::Result<()> {
     for server in &site.servers {
-        site.note(&format!("last kill: {}", server.name));
+        note(&format!("last kill: {}", server.name));
         site.restart(server, Signal::KILL, || Ok(()))?;
     }
     Ok(())

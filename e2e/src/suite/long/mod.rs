@@ -31,7 +31,7 @@ use anyhow::Context as _;
 use faults::Faults;
 use growth::{Growth, Measure};
 use schedule::{Clock, SHORTEST_JUDGED, Schedule};
-use site::Site;
+use site::{Site, note};
 use std::path::{Path, PathBuf};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::Duration;
@@ -162,7 +162,7 @@ fn play(options: &LongOptions) -> anyhow::Result<Ended> {
         out.display(),
         site.folder().display()
     );
-    site.note(&format!("seed {}; {folders}", options.seed));
+    note(&format!("seed {}; {folders}", options.seed));
     let Findings { figures, growth } = load(&site, options, &out).context(folders)?;
     Ok(Ended {
         site,

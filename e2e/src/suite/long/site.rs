@@ -113,11 +113,6 @@ impl Site {
         servers.filter(|it| it.role == Some(role)).collect()
     }
 
-    /// Reports progress, with the time that the servers' logs use.
-    pub(super) fn note(&self, text: &str) {
-        eprintln!("{:.0} {text}", jiff::Timestamp::now());
-    }
-
     /// The address, topic, user and password in the order of a job.
     pub(super) fn access(&self, stream: &Stream) -> String {
         let address = match stream.library {
@@ -248,6 +243,11 @@ impl Site {
         }
         Ok(())
     }
+}
+
+/// Reports progress, with the time that the servers' logs use.
+pub(super) fn note(text: &str) {
+    eprintln!("{:.0} {text}", jiff::Timestamp::now());
 }
 
 fn servers(cluster: &Cluster) -> Vec<Server> {

@@ -8,9 +8,9 @@ use crate::suite::fixtures::jobs::Library;
 use std::time::Duration;
 
 /// Listeners fail the first attempt at a message whose label begins with this.
-pub(super) const FAILS_ONCE: &str = "once";
+const FAILS_ONCE: &str = "once";
 /// Listeners fail every attempt at such a message.
-pub(super) const FAILS_ALWAYS: &str = "never";
+const FAILS_ALWAYS: &str = "never";
 const PLAIN: &str = "plain";
 /// The seconds of the first delay levels.
 const LEVELS: [u64; 4] = [1, 5, 10, 30];
@@ -113,6 +113,17 @@ impl Stream {
             Kind::Lite => "wildcard",
             _ => "push",
         }
+    }
+
+    pub(super) fn consumer_options(&self) -> String {
+        // If Java's client cannot return a failed message, it sends a copy whose delay grows with the attempts, up to
+        // two hours. A run could not tell that wait from a loss.
+        let attempts = if self.kind == Kind::Failing {
+            "attempts=3"
+        } else {
+            ""
+        };
+        format!("declines={FAILS_ONCE} fails={FAILS_ALWAYS} {attempts}")
     }
 
     /// The options of a round's producer. Only timers use `delay`.

@@ -5,8 +5,8 @@
 
 use super::ledger::{Event, Ledger};
 use super::schedule::{Clock, Schedule};
-use super::site::Site;
-use super::streams::{FAILS_ALWAYS, FAILS_ONCE, Kind, Stream, delay_of};
+use super::site::{Site, note};
+use super::streams::{Kind, Stream, delay_of};
 use crate::poll::{until_done, until_every};
 use crate::suite::fixtures::chance::Chance;
 use crate::suite::fixtures::delivery::{Progress, Tally, judge};
@@ -100,7 +100,7 @@ impl<'a> Traffic<'a> {
             self.collect()?;
             self.end_visits()?;
             self.expire(schedule.retention())?;
-            self.site.note(&self.progress());
+            note(&self.progress());
             if !clock.pause_until(end.min(schedule.length)) {
                 break;
             }
@@ -274,7 +274,7 @@ impl Flow {
         self.last_collected = now;
         if let Some(error) = received.errors.last() {
             // As an application does whose consumer could not start.
-            site.note(&format!(
+            note(&format!(
                 "a consumer of {} starts again: {error}",
                 self.stream.group
             ));
@@ -301,10 +301,11 @@ impl Flow {
 
 fn start_consumer(jobs: &mut Jobs, site: &Site, stream: &Stream) -> anyhow::Result<()> {
     let order = format!(
-        "{} {} {} declines={FAILS_ONCE} fails={FAILS_ALWAYS}",
+        "{} {} {} {}",
         stream.consumer(),
         stream.group,
-        site.access(stream)
+        site.access(stream),
+        stream.consumer_options()
     );
     jobs.order(stream.library, &order)
 }

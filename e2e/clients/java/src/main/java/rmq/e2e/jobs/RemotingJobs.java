@@ -132,7 +132,9 @@ public final class RemotingJobs {
         } else {
             consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
                 MessageExt message = messages.get(0);
-                context.setDelayLevelWhenNextConsume(job.kind().equals("reject") ? DEAD_LETTER : ONE_SECOND);
+                int attempt = message.getReconsumeTimes() + 1;
+                boolean isLast = job.option("attempts").filter(limit -> attempt >= Integer.parseInt(limit)).isPresent();
+                context.setDelayLevelWhenNextConsume(isLast || job.kind().equals("reject") ? DEAD_LETTER : ONE_SECOND);
                 boolean succeeds = job.consume(message.getBody(), message.getReconsumeTimes() == 0);
                 return succeeds ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER;
             });

@@ -164,7 +164,8 @@ impl Membership {
         let Some(directive) = directive else {
             return;
         };
-        let (history, fence) = (self.record.history, self.fence_wanted);
+        let history = self.record.history;
+        let fence = self.fence_wanted;
         if log_is_empty && self.is_foreign() {
             // Epochs of the former history mean nothing in this one.
             self.record.fenced = MasterEpoch::default();

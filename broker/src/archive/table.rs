@@ -230,7 +230,8 @@ impl Table {
 
     /// Changes the table on this member, and applies it to the store.
     pub(super) fn update(&self, change: impl FnOnce(&mut Progress)) {
-        let (shared, _updating) = (&self.shared, self.updating.lock());
+        let shared = &self.shared;
+        let _updating = self.updating.lock();
         let before = self.get();
         let mut after = before;
         change(&mut after);

@@ -335,7 +335,8 @@ mod tests {
     #[test]
     fn a_new_state_gets_one_slot_which_is_written_outside_the_lock_of_the_table() {
         let folder = tempfile::tempdir().unwrap();
-        let (marks, states) = (Marks::open(folder.path()).unwrap(), QueueStates::default());
+        let marks = Marks::open(folder.path()).unwrap();
+        let states = QueueStates::default();
         let key = QueueKey::parse("t", PopTopic::Normal, "g", 0).unwrap();
         let first = states.get_or_create(key.clone(), Options::default(), &marks);
         let second = states.get_or_create(key, Options::default(), &marks);

@@ -71,7 +71,8 @@ pub(crate) fn deliver_and_wait(core: &Core) {
     deliver(core);
     let notifications = &core.notifications;
     let mut state = notifications.state.lock();
-    let (begun, this_thread) = (state.begun, thread::current().id());
+    let begun = state.begun;
+    let this_thread = thread::current().id();
     if state
         .running
         .iter()

@@ -11,7 +11,8 @@ impl CheckpointBuffer {
 
     /// Asserts that the counters, which the limits and the mark rely on, agree with the checkpoints.
     pub(crate) fn check_counters(&self) {
-        let (mut in_flight, mut unsaved) = (0, 0);
+        let mut in_flight = 0;
+        let mut unsaved = 0;
         for (_, one) in self.checkpoints() {
             in_flight += one.claimed().count_ones() as usize;
             unsaved += usize::from(one.saved != Saved::Yes && !one.is_complete());

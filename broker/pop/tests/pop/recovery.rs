@@ -53,10 +53,8 @@ impl Rig {
     }
 
     fn ack_record(&mut self, offsets: &[u64], pop_time: i64) {
-        let (start, pop_time) = (
-            QueueOffset::new(offsets[0]),
-            Timestamp::from_millis(pop_time),
-        );
+        let start = QueueOffset::new(offsets[0]);
+        let pop_time = Timestamp::from_millis(pop_time);
         let offsets = offsets.iter().copied().map(QueueOffset::new);
         self.queue
             .recover_acks(start, pop_time, offsets, &mut self.out);

@@ -139,7 +139,8 @@ impl Rig {
     /// Links to the master of epoch 1, whose log is empty, and catches up with it.
     fn catch_up(&mut self, link: LinkId) {
         assert!(self.member.wants_link());
-        let (now, end) = (self.now, CommitLogOffset::default());
+        let now = self.now;
+        let end = CommitLogOffset::default();
         let epoch = EpochStart {
             epoch: MasterEpoch::new(1),
             start: end,

@@ -62,7 +62,8 @@ impl Follower {
         let (began, mut done) = (Instant::now(), BTreeSet::from_iter(replication.id()));
         let mut failure = "no response".to_owned();
         loop {
-            let (needed, members) = (in_sync(replication), replication.members());
+            let needed = in_sync(replication);
+            let members = replication.members();
             let mut calls = Vec::new();
             for (id, address) in members {
                 if !done.contains(&id) {

@@ -46,7 +46,8 @@ mod tests {
 
     #[test]
     fn two_threads_that_take_turns_miss_no_notification() {
-        let (condition, turn) = (Condition::default(), AtomicU32::new(0));
+        let condition = Condition::default();
+        let turn = AtomicU32::new(0);
         let play = |first: u32| {
             for own in (first..200).step_by(2) {
                 let is_own = || turn.load(Ordering::Acquire) == own;

@@ -252,7 +252,8 @@ mod tests {
 
     #[test]
     fn it_behaves_like_an_ordinary_map() {
-        let (map, mut model) = (NameMap::<_>::new(3), BTreeMap::new());
+        let map = NameMap::<_>::new(3);
+        let mut model = BTreeMap::new();
         let mut chance = rmq_testing::Chance(1);
         for step in 0..20_000 {
             let name = format!("é{}", chance.below(500));

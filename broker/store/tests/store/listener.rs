@@ -169,7 +169,8 @@ fn a_truncation_returns_only_after_the_listener_has_heard_of_an_earlier_flush() 
     let first = put(&store, "t", 0, b"stays").end;
     let (entered, has_entered) = sync_channel(1);
     let has_heard = Arc::new(AtomicBool::new(false));
-    let (same, heard) = (store.clone(), Arc::clone(&has_heard));
+    let same = store.clone();
+    let heard = Arc::clone(&has_heard);
     listener.once(move || {
         entered.send(()).unwrap();
         eventually("the truncation", || same.max_offset() == first);

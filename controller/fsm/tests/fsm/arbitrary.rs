@@ -37,13 +37,11 @@ impl Leader {
         if !seed.is_multiple_of(4) {
             apply(&mut state, &Command::Upgrade);
         }
-        let (now, settings) = (
-            Moment::from_millis(0),
-            Settings {
-                ack,
-                ..Settings::default()
-            },
-        );
+        let now = Moment::from_millis(0);
+        let settings = Settings {
+            ack,
+            ..Settings::default()
+        };
         let detector = Detector::lead(settings, now, 1, &state, &LastHeard::default());
         Self {
             rng,

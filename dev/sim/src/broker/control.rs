@@ -204,7 +204,8 @@ impl Broker {
         set_epoch: SyncStateSetEpoch,
         renew: bool,
     ) {
-        let (now, epoch) = (env.moment(self.node), self.member.epoch());
+        let now = env.moment(self.node);
+        let epoch = self.member.epoch();
         let id = self.member.id();
         let Some(machine) = self.member.master_mut() else {
             return;

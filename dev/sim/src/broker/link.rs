@@ -232,7 +232,8 @@ impl Broker {
         if self.dialling.take_if(|(id, _)| *id == link).is_none() {
             return;
         }
-        let (now, epoch) = (env.moment(self.node), self.member.epoch());
+        let now = env.moment(self.node);
+        let epoch = self.member.epoch();
         match (port, self.member.id(), self.member.replica_mut()) {
             (Port::Open, Some(broker), Some(replica)) => {
                 replica.linked(now, link);

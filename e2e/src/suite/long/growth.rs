@@ -143,7 +143,7 @@ fn median(samples: &[&Sample], measure: Measure) -> u64 {
 mod tests {
     use super::*;
 
-    const END: Duration = Duration::from_secs(300);
+    const END: Duration = Duration::from_mins(5);
 
     fn series(sample: impl Fn(u64) -> Sample) -> Series {
         let at = |second| Sample {

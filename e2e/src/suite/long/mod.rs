@@ -222,7 +222,7 @@ fn load(site: &Site, options: &LongOptions, out: &Path) -> anyhow::Result<Findin
         });
         let renewals = join(renewals)?;
         let mut findings = findings?;
-        findings.figures += &format!(", {renewals} certificates");
+        findings.figures = format!("{}, {renewals} certificates", findings.figures);
         Ok(findings)
     })
 }

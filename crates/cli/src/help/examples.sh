@@ -329,9 +329,10 @@ rocketmq broker --config broker.conf --print-config
 ## The following examples name fixed ports and large counts. Each word that is a key of `instead` is replaced, and the
 ## words of `more` are added. While `serves` is set, the command keeps running, and `ready` gets its first line.
 unset ROCKETMQ_ACCESS_KEY ROCKETMQ_SECRET_KEY_FILE NAMESRV_ADDR
-trap 'kill $(jobs -p)' EXIT
+stop_servers() { for pid in $(jobs -p); do kill "$pid"; done; }
+trap stop_servers EXIT
 free=127.0.0.1:0
-instead=(10000=10 1000=10)
+instead=("10000=10" "1000=10")
 rocketmq() {
     local words=() word pair
     for word in "$@" $more; do
@@ -380,7 +381,7 @@ more="--addr $free"
 rocketmq bench floor
 
 instead+=("127.0.0.1:10921=$(grep -Eo '127.0.0.1:[0-9]+' <<< "$ready")")
-serves= more=
+serves='' more=''
 
 # Wait up to 30 seconds until a broker is ready
 rocketmq health http://127.0.0.1:5557/readyz --within 30
@@ -442,7 +443,7 @@ more="--rounds 1 --kinds connections"
 # Compare the cost of 1,000 and of 10,000 waiting requests
 rocketmq bench scale 127.0.0.1:10911 --count 1000
 
-kill $(jobs -p)
+stop_servers
 wait
 trap - EXIT
 exit

@@ -5,7 +5,7 @@
 
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 
-use crate::{AdminClient, AskError, Gap, Scope, Target, TargetError};
+use crate::{AdminClient, AskError, Gap, OnBroker, Scope, Target, TargetError};
 
 /// Brokers asked at the same time.
 const IN_FLIGHT_MAX: usize = 64;
@@ -86,6 +86,55 @@ impl<T> Answers<T> {
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.failures().next().is_none()
+    }
+}
+
+/// What a change in several requests made on one broker, and whether it got to its end.
+pub(crate) struct Steps<T> {
+    pub(crate) made: T,
+    pub(crate) outcome: Result<(), AskError>,
+}
+
+/// What a change in several requests came to on all brokers.
+#[derive(Debug)]
+pub struct Stepwise<T> {
+    /// The outcome of each broker.
+    pub answers: Answers<T>,
+    /// What the brokers that failed had made until then. Nothing is undone.
+    unfinished: Vec<OnBroker<T>>,
+}
+
+impl<T> Stepwise<T> {
+    pub(crate) fn of(all: Answers<Steps<T>>) -> Self {
+        let mut answers = Vec::new();
+        let mut unfinished = Vec::new();
+        for Answer { target, outcome } in all {
+            let outcome = outcome.and_then(|steps| match steps.outcome {
+                Ok(()) => Ok(steps.made),
+                Err(error) => {
+                    unfinished.push(OnBroker {
+                        broker: target.label().to_owned(),
+                        report: steps.made,
+                    });
+                    Err(error)
+                }
+            });
+            answers.push(Answer { target, outcome });
+        }
+        Self {
+            answers: Answers(answers),
+            unfinished,
+        }
+    }
+
+    /// What was made on each broker, whether or not it got to the end.
+    pub fn made(&self) -> impl Iterator<Item = (&str, &T)> {
+        self.answers.iter().filter_map(|answer| {
+            let broker = answer.target.label();
+            let unfinished = self.unfinished.iter().find(|it| it.broker == broker);
+            let made = answer.outcome.as_ref().ok();
+            Some((broker, made.or(unfinished.map(|it| &it.report))?))
+        })
     }
 }
 

@@ -238,6 +238,16 @@ pub enum SendError {
         /// `broker (queues)` of what there is.
         have: Vec<String>,
     },
+    /// The queue of a message group depends on the queues of a broker group that is away.
+    #[error(
+        "the queue of a message group in topic {topic} is unknown while broker group {broker} is down"
+    )]
+    NoHome {
+        /// The topic.
+        topic: TopicName,
+        /// The broker group.
+        broker: String,
+    },
     /// A property would break the properties text.
     #[error("property {name:?} cannot be sent: {problem}")]
     Property {

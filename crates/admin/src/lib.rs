@@ -22,6 +22,7 @@ mod activity;
 mod address;
 mod answers;
 mod archive;
+mod attributes;
 mod backlog;
 mod cause;
 mod client;
@@ -97,7 +98,7 @@ mod view;
 
 pub use access::AccessChange;
 pub use address::{AddressError, parse_addresses};
-pub use answers::{Answer, Answers};
+pub use answers::{Answer, Answers, Stepwise};
 pub use archive::{
     ArchiveTrouble, ArchiveView, GroupArchive, GroupRestore, RESTORE_PATH, Report, RestoreTrouble,
     RestoreView, STANDBY_BEHIND_MILLIS, restore_report,
@@ -144,7 +145,7 @@ pub use migration::{
     CutOverError, GroupMigration, MigrationRoute, MigrationView, OldConsumer, OldConsumers,
 };
 pub use offset::{ResetOutcome, ResetTo};
-pub use offset_copy::{CopiedOffset, OffsetCopy};
+pub use offset_copy::{CopiedOffset, CopyOutcome, OffsetCopy, Uncopied, UncopiedQueue};
 pub use order_view::{order_text, order_wait};
 pub use pages::Extract;
 pub use position::{InvalidPosition, Position};

@@ -14,8 +14,8 @@ use rmq_protocol::{
 use rmq_types::{GroupName, QueueOffset, Timestamp, TopicName};
 
 use crate::{
-    AdminClient, Answers, AskError, OffsetError, Queue,
-    answers::ask_all,
+    AdminClient, Answers, AskError, OffsetError, Queue, Stepwise,
+    answers::{Steps, ask_all},
     client::{body, fields, refused, request},
 };
 
@@ -167,6 +167,18 @@ impl AdminClient {
         queue: Option<&Queue>,
         to: ResetTo,
     ) -> Result<Answers<ResetOutcome>, OffsetError> {
+        Ok(self.reset_stepwise(group, topic, queue, to).await?.answers)
+    }
+
+    /// As [`Self::reset_offsets`], with the queues that a broker had moved before it failed. Only
+    /// [`ResetTo::BeforeEnd`] takes several requests.
+    pub async fn reset_stepwise(
+        &self,
+        group: &GroupName,
+        topic: &TopicName,
+        queue: Option<&Queue>,
+        to: ResetTo,
+    ) -> Result<Stepwise<ResetOutcome>, OffsetError> {
         if matches!(to, ResetTo::Offset(_)) && queue.is_none() {
             return Err(OffsetError::QueueNeeded);
         }
@@ -187,8 +199,12 @@ impl AdminClient {
             }
         }
         let id = queue.map(|queue| queue.id);
-        let work = |addr: String| async move { self.reset_at(&addr, group, topic, id, to).await };
-        Ok(ask_all(masters, work).await)
+        let work = |addr: String| async move {
+            let mut made = ResetOutcome::default();
+            let outcome = self.reset_at(&addr, group, topic, id, to, &mut made).await;
+            Ok(Steps { made, outcome })
+        };
+        Ok(Stepwise::of(ask_all(masters, work).await))
     }
 
     /// As [`Self::reset_offsets`], on the broker at `addr` alone and on all queues that it has.
@@ -199,10 +215,13 @@ impl AdminClient {
         topic: &TopicName,
         to: ResetTo,
     ) -> Result<ResetOutcome, AskError> {
-        self.reset_at(addr, group, topic, None, to).await
+        let mut made = ResetOutcome::default();
+        self.reset_at(addr, group, topic, None, to, &mut made)
+            .await?;
+        Ok(made)
     }
 
-    /// Resets one queue of a broker, or all. In the request, time −1 means the end and 0 the beginning.
+    /// Resets one queue of a broker, or all, and adds each to `made`. In the request, time −1 means the end and 0 the beginning.
     pub(crate) async fn reset_at(
         &self,
         addr: &str,
@@ -210,7 +229,8 @@ impl AdminClient {
         topic: &TopicName,
         queue: Option<u32>,
         to: ResetTo,
-    ) -> Result<ResetOutcome, AskError> {
+        made: &mut ResetOutcome,
+    ) -> Result<(), AskError> {
         let mut header = ResetOffset {
             group: group.as_str().into(),
             topic: topic.as_str().into(),
@@ -225,10 +245,13 @@ impl AdminClient {
             ResetTo::Timestamp(time) => header.timestamp = time.millis().max(0),
             ResetTo::Offset(offset) => header.offset = Some(wire(offset)),
             ResetTo::BeforeEnd(count) => {
-                return self.reset_before_end(addr, topic, header, count).await;
+                return self
+                    .reset_before_end(addr, topic, header, count, made)
+                    .await;
             }
         }
-        self.send_reset(addr, &header).await
+        made.0.extend(self.send_reset(addr, &header).await?.0);
+        Ok(())
     }
 
     /// Brokers know no such position, so each queue is reset to an offset of its own.
@@ -238,23 +261,23 @@ impl AdminClient {
         topic: &TopicName,
         mut header: ResetOffset<'_>,
         count: u64,
-    ) -> Result<ResetOutcome, AskError> {
+        made: &mut ResetOutcome,
+    ) -> Result<(), AskError> {
         let queues = match u32::try_from(header.queue_id) {
             Ok(id) => id..=id,
             Err(_) => match self.topic_config(addr, topic).await? {
                 Some(config) if config.read_queue_nums > 0 => 0..=config.read_queue_nums as u32 - 1,
-                _ => return Ok(ResetOutcome::default()),
+                _ => return Ok(()),
             },
         };
-        let mut outcome = ResetOutcome::default();
         for id in queues {
             let first = wire(self.min_offset(addr, topic, id).await?);
             let end = wire(self.max_offset(addr, topic, id).await?);
             header.queue_id = id as i32;
             header.offset = Some(ResetTo::before_end(count, first, end));
-            outcome.0.extend(self.send_reset(addr, &header).await?.0);
+            made.0.extend(self.send_reset(addr, &header).await?.0);
         }
-        Ok(outcome)
+        Ok(())
     }
 
     async fn send_reset(

@@ -361,7 +361,8 @@ impl Redriver {
     }
 
     /// Gives a group that pops the letter's topic its retry topic, as a broker does at the first retry. A group that
-    /// allows no retries never had one. Returns false if the name may be that of another group's retries.
+    /// allows no retries never had one. Returns false if the group does not read the letter's topic, and fails if the
+    /// name may be that of another group's retries.
     async fn start_pop_retries(
         &self,
         letter: &Found,
@@ -372,14 +373,19 @@ impl Redriver {
         let origin = TopicName::parse(letter.message.origin_topic())?;
         let name = retries.as_str().trim_start_matches(system::RETRY_PREFIX);
         let readers = admin.readers_at(addr, &origin).await?;
-        if !readers.contains(self.group.as_str())
-            || !admin.readers_at(addr, retries).await?.is_empty()
+        if !readers.contains(self.group.as_str()) {
+            return Ok(false);
+        }
+        if !admin.readers_at(addr, retries).await?.is_empty()
             || admin
                 .groups_including(addr, &[name])
                 .await?
                 .contains_key(name)
         {
-            return Ok(false);
+            return Err(NotSent(format!(
+                "another consumer group may read {retries}, so {}",
+                self.only_brokers_write(letter)
+            )));
         }
         if self.options.dry_run {
             return Ok(true);
@@ -399,18 +405,25 @@ impl Redriver {
         Ok(true)
     }
 
-    /// The second form of the name if the group uses it, since another group may share the first.
+    /// The first form of the name. Fails if the group uses the second, since another group may then share the first.
     async fn pop_retry_topic(&self, letter: &Found, addr: &str) -> Result<TopicName, NotSent> {
         let named = |form: PopTopic| {
             TopicName::parse(&form.stored_topic(letter.message.origin_topic(), self.group.as_str()))
         };
         let second = named(PopTopic::RetryV2)?;
         // The caller checks the first form, and reports what a broker refuses.
-        Ok(
-            match self.admin.committed(addr, &self.group, &second, 0).await {
-                Ok(Some(_)) => second,
-                Ok(None) | Err(_) => named(PopTopic::RetryV1)?,
-            },
+        match self.admin.committed(addr, &self.group, &second, 0).await {
+            Ok(Some(_)) => Err(NotSent(self.only_brokers_write(letter))),
+            Ok(None) | Err(_) => Ok(named(PopTopic::RetryV1)?),
+        }
+    }
+
+    /// Brokers refuse a client's request to create, or to send to, a topic whose name has a `+`.
+    fn only_brokers_write(&self, letter: &Found) -> String {
+        let group = self.group.as_str();
+        let second = PopTopic::RetryV2.stored_topic(letter.message.origin_topic(), group);
+        format!(
+            "the retries of group {group} go to {second}, to which only brokers can write; {OTHER_DESTINATIONS}"
         )
     }
 

@@ -110,6 +110,13 @@ impl TopicRoute {
         })
     }
 
+    /// A missing group whose queues [`Self::home`] cannot count, so that keys move. A fixed list of queues has none.
+    pub(crate) fn moves_homes(&self) -> Option<String> {
+        let gap = self.gaps().into_iter().next();
+        gap.filter(|_| self.data.queue_list.is_none())
+            .map(|gap| gap.broker)
+    }
+
     /// The queues that can be read, by broker and number.
     #[must_use]
     pub fn read_queues(&self) -> Vec<Queue> {

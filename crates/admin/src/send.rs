@@ -131,6 +131,8 @@ pub struct Sender {
     turn: usize,
     ids: UniqueIds,
     election_wait: Duration,
+    /// Whether [`Self::keep_homes`] was called; `route` then includes the missing groups.
+    keeps_homes: bool,
 }
 
 impl AdminClient {
@@ -164,6 +166,7 @@ impl AdminClient {
             route,
             queues,
             election_wait,
+            keeps_homes: false,
         })
     }
 }
@@ -196,6 +199,24 @@ fn choose(route: &TopicRoute, to: &SendTo) -> Result<Vec<Queue>, SendError> {
 }
 
 impl Sender {
+    /// From now on, a send waits and then fails while a missing broker group would move message groups to other queues.
+    pub async fn keep_homes(&mut self) -> Result<(), SendError> {
+        self.keeps_homes = true;
+        let route = self.admin.route(&self.route.topic).await?;
+        self.follow(route);
+        Ok(())
+    }
+
+    /// The missing broker group because of which this message may go to another queue than earlier ones of its
+    /// message group or lite topic. `None` also if the route cannot be read.
+    pub async fn home_moved_by(&self, message: &Outgoing) -> Option<String> {
+        if self.keeps_homes || self.to != SendTo::default() || message.sharding_key().is_none() {
+            return None;
+        }
+        let route = self.admin.route(&self.route.topic).await;
+        route.ok()?.moves_homes()
+    }
+
     /// Sends one message and waits until it is stored. A broker that cannot be reached or is too
     /// busy is passed over if another one has a queue that fits; a master that moved is followed.
     /// A message of a lite topic or a message group goes only to that one's queue, which keeps its order.
@@ -207,6 +228,7 @@ impl Sender {
             match self.attempt(message, &unique_id, &text).await {
                 Err(SendError::Broker(error)) if error.is_unsent() && Instant::now() < deadline => {
                 }
+                Err(SendError::NoHome { .. }) if Instant::now() < deadline => {}
                 outcome => return outcome,
             }
             sleep(ELECTION_POLL).await;
@@ -244,6 +266,12 @@ impl Sender {
             if last.is_some() || self.queues.is_empty() {
                 self.look_again().await;
             }
+            if self.keeps_homes
+                && let Some(broker) = self.route.moves_homes()
+            {
+                let topic = self.route.topic.clone();
+                return Err(SendError::NoHome { topic, broker });
+            }
             let queue = match message.sharding_key() {
                 Some(key) if self.to == SendTo::default() => self.route.home(key),
                 _ => self.next_queue(last.as_ref().map(|(queue, _)| queue)),
@@ -270,15 +298,22 @@ impl Sender {
 
     /// Asks where the topic is now: a group may have another master, or none.
     async fn look_again(&mut self) {
-        match self.admin.registered_route(&self.route.topic).await {
-            Ok(route) => {
-                self.queues = choose(&route, &self.to).unwrap_or_default();
-                self.route = route;
-            }
+        let route = if self.keeps_homes {
+            self.admin.route(&self.route.topic).await
+        } else {
+            self.admin.registered_route(&self.route.topic).await
+        };
+        match route {
+            Ok(route) => self.follow(route),
             Err(cause) => {
                 tracing::debug!(%cause, "cannot refresh the route; keeping the previous one");
             }
         }
+    }
+
+    fn follow(&mut self, route: TopicRoute) {
+        self.queues = choose(&route, &self.to).unwrap_or_default();
+        self.route = route;
     }
 
     /// The next queue in turn, on another broker than the one that failed if there is one.

@@ -2,8 +2,9 @@
 //! arrive.
 //!
 //! **Invariant:** at most [`EVENTS_MAX`] batches wait for the reader; a slow reader slows the pulls.
-//! Progress of a group is stored only for what the reader said it is done with. A follower takes
-//! every queue for itself: it does not share them with members of the group.
+//! Progress of a group is stored only for what the reader said it is done with, and for where it
+//! began in queues that had no offset. A follower takes every queue for itself: it does not share
+//! them with members of the group.
 
 mod filter;
 mod queue;
@@ -15,6 +16,7 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use rmq_types::{GroupName, QueueOffset, Timestamp, TopicName};
 use tokio::{
     sync::{Semaphore, mpsc},
@@ -169,6 +171,7 @@ impl AdminClient {
             group: options.group.clone(),
             filter: options.filter.clone(),
             stop_at_end: options.stop_at_end,
+            starts: Mutex::default(),
             allowance: options.pulled_max.map(|max| {
                 let max = usize::try_from(max).unwrap_or(usize::MAX);
                 Semaphore::new(max.min(Semaphore::MAX_PERMITS))
@@ -239,11 +242,6 @@ impl Follower {
 
     fn spawn(&mut self, queue: Queue, span: Option<queue::Span>, start: StartAt) {
         self.known.insert(queue.clone());
-        // A topic that keeps its order holds a group back until it has an offset in each old queue.
-        if let Some(span) = span.filter(|_| self.shared.routes.current().data.queue_list.is_some())
-        {
-            self.consumed(&queue, span.next);
-        }
         let puller = Puller::new(Arc::clone(&self.shared), queue.clone(), self.sender.clone());
         self.tasks
             .spawn(async move { (queue, puller.run(span, start).await) });
@@ -317,12 +315,17 @@ impl Follower {
         }
     }
 
-    /// Stores the group's progress for what was consumed since the last time. Queues that could not
-    /// be stored are tried again the next time.
+    /// Stores the group's progress for what was consumed since the last time, and its start in queues
+    /// where it had no offset. Queues that could not be stored are tried again the next time.
     pub async fn commit(&mut self) -> Result<(), FollowError> {
         let Some(group) = self.options.group.clone() else {
             return Ok(());
         };
+        // Without an offset, the group's next reader would choose a start of its own, and skip what lies between.
+        // A topic that keeps its order also holds a group back until it has an offset in each old queue.
+        for (queue, start) in std::mem::take(&mut *self.shared.starts.lock()) {
+            self.done.entry(queue).or_insert(start);
+        }
         // Queues of one broker one after the other: a Java broker loses all but one of a group's first
         // commits if they come at once.
         let mut by_broker: BTreeMap<String, Vec<(Queue, QueueOffset)>> = BTreeMap::new();

@@ -3,8 +3,9 @@
 //! **Invariant:** the offset moves only as the broker says or past a message that was handed on, and
 //! a broker that answers "nothing" at once is not asked again at once.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use rmq_protocol::{
     header::{PULL_SUBSCRIPTION, PULL_SUSPEND, PullMessage, PullMessageResponse},
     remoting::{Command, request_code, response_code},
@@ -42,6 +43,8 @@ pub(super) struct Shared {
     pub(super) group: Option<GroupName>,
     pub(super) filter: TagFilter,
     pub(super) stop_at_end: bool,
+    /// Where the group began in queues that had no offset of it, until the next commit takes them.
+    pub(super) starts: Mutex<BTreeMap<Queue, QueueOffset>>,
     /// The messages that may still be pulled. A pull borrows its share, so it must not wait at the broker.
     pub(super) allowance: Option<Semaphore>,
 }
@@ -49,7 +52,7 @@ pub(super) struct Shared {
 /// Where a task begins, and where it ends if it does.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
-    pub(super) next: QueueOffset,
+    next: QueueOffset,
     end: Option<QueueOffset>,
 }
 
@@ -105,6 +108,14 @@ impl Shared {
                 QueueOffset::new(end.get().saturating_sub(count)).max(oldest)
             }
         };
+        if self.group.is_some() {
+            let first = match start {
+                // A committed offset beyond the end would hide the next messages.
+                StartAt::Offset(_) => next.min(admin.max_offset(addr, topic, queue.id).await?),
+                _ => next,
+            };
+            self.starts.lock().insert(queue.clone(), first);
+        }
         Ok(Span { next, end })
     }
 }

@@ -407,6 +407,31 @@ async fn a_group_goes_on_where_it_committed_and_only_what_was_consumed_is_commit
 }
 
 #[tokio::test]
+async fn a_group_commits_its_start_also_on_a_broker_that_responds_late_but_never_beyond_the_end() {
+    let cluster = Cluster::start(&["a", "b"]);
+    for index in 0..2 {
+        cluster.broker(index).add_topic("T", 1);
+    }
+    let late = cluster.broker(1);
+    for body in ["0", "1", "2"] {
+        late.put("T", 0, body.as_bytes(), "");
+    }
+    late.refuse(req::QUERY_CONSUMER_OFFSET, resp::SYSTEM_BUSY, "");
+    let options = FollowOptions {
+        group: Some(GroupName::parse("TOOLS_CONSUMER").unwrap()),
+        start: StartAt::Offset(QueueOffset::new(2)),
+        ..FollowOptions::new(topic("T"))
+    };
+    let mut follower = cluster.client().follow(options).await.unwrap();
+    late.allow(req::QUERY_CONSUMER_OFFSET);
+    while !matches!(follower.next().await.unwrap(), Some(Event::Messages(_))) {}
+    follower.commit().await.unwrap();
+    let key = ("TOOLS_CONSUMER".to_owned(), "T".to_owned(), 0);
+    let committed = |index| cluster.broker(index).committed.lock().unwrap()[&key];
+    assert_eq!([committed(0), committed(1)], [0, 2]);
+}
+
+#[tokio::test]
 async fn expired_messages_are_skipped_and_told() {
     let cluster = Cluster::start(&["a"]);
     let broker = cluster.broker(0);

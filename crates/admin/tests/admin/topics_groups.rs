@@ -359,3 +359,18 @@ async fn offsets_are_reset_by_time_on_all_queues_and_by_offset_on_one_only() {
         .unwrap_err();
     assert_eq!(error.to_string(), "topic T is not on broker z; it is on a");
 }
+
+#[tokio::test]
+async fn a_reset_that_fails_halfway_reports_the_queues_that_it_moved() {
+    let cluster = Cluster::start(&["a"]);
+    cluster.broker(0).add_topic("T", 3);
+    *cluster.broker(0).busy_queue.lock().unwrap() = Some(1);
+    let reset = cluster
+        .client()
+        .reset_stepwise(&group("g"), &topic("T"), None, ResetTo::BeforeEnd(1))
+        .await
+        .unwrap();
+    assert!(reset.answers.errors()[0].contains("SYSTEM_BUSY"));
+    let moved = reset.made().flat_map(|(_, outcome)| &outcome.0);
+    assert_eq!(Vec::from_iter(moved.map(|it| it.0.to_string())), ["a/0"]);
+}

@@ -132,6 +132,11 @@ impl Advice for SendError {
                 self,
                 &format!("see `rocketmq admin topic route {topic}`, or choose another queue"),
             ),
+            Self::NoHome { .. } => with(
+                self,
+                "try again when `rocketmq admin status` shows it back; in a topic with keep.order=true, only the \
+                 message groups of that broker group have to wait",
+            ),
             Self::Property { .. } | Self::PropertiesTooLong { .. } | Self::Unknown(_) => {
                 self.to_string()
             }

@@ -1,6 +1,6 @@
 //! `admin consume`: messages of a topic as they come.
 //!
-//! **Invariant:** a group's offset is stored only for messages that were written to standard output.
+//! **Invariant:** from where a group starts, its offset moves only past messages that were written to standard output.
 
 use std::{collections::BTreeMap, time::Duration};
 

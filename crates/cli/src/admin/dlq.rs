@@ -9,8 +9,8 @@ use std::num::NonZeroU32;
 
 use anyhow::{Context as _, ensure};
 use rmq_admin::{
-    AdminClient, DeadLetterQueue, Found, LetterChange, LetterCounts, LetterState, RedriveOptions,
-    RedriveOutcome, RedriveTo, Redriver, Scope, Search,
+    AdminClient, CommandLine, DeadLetterQueue, Found, LetterChange, LetterCounts, LetterState,
+    RedriveOptions, RedriveOutcome, RedriveTo, Redriver, Scope, Search,
 };
 use rmq_types::GroupName;
 use serde::Serialize;
@@ -71,6 +71,30 @@ pub(super) struct ResendArgs {
     dry_run: bool,
     #[command(flatten)]
     selection: Selection,
+}
+
+impl ResendArgs {
+    /// How to select the failed letters again, and none that these options left out.
+    fn what_is_left(&self, failed_ids: &[String]) -> String {
+        if !self.all {
+            let add = |options: CommandLine, id| options.option("--id", id);
+            let options = failed_ids.iter().fold(CommandLine::of(""), add);
+            return format!(
+                "the same command with only `{}`",
+                options.as_str().trim_start()
+            );
+        }
+        let way = match self.selection.state {
+            None if self.skip_resent => "the same command",
+            None => "the same command with --skip-resent",
+            Some(State::Open | State::Dismissed) if !self.selection.options.is_limited() => {
+                "the same command"
+            }
+            // The same options would select letters that have just been resent, or later ones.
+            Some(_) => "--id with the ID of each failed message",
+        };
+        way.to_owned()
+    }
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -358,10 +382,15 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
         unknown: 0,
         confirmed: LetterCounts::default(),
     };
+    let mut failed_ids = Vec::new();
     for id in &args.id {
+        let failed_before = resending.failed;
         match letter_by_id(admin, &args.group, id).await {
             Ok(letter) => resending.resend(id, &letter).await?,
             Err(error) => resending.report(id, &RedriveOutcome::Failed(error.to_string()), None)?,
+        }
+        if resending.failed > failed_before {
+            failed_ids.push(id.clone());
         }
     }
     let searched = if args.all {
@@ -378,9 +407,13 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
     } = resending;
     if confirmed.resent > 0 {
         let verb = if args.dry_run { "would be" } else { "are" };
+        let advice = if args.all {
+            "; --skip-resent leaves those out"
+        } else {
+            ""
+        };
         say!(
-            "warning: {} of {total} messages were resent before, and {verb} delivered again; \
-             --all --state open leaves those out",
+            "warning: {} of {total} messages were resent before, and {verb} delivered again{advice}",
             confirmed.resent
         );
     }
@@ -393,7 +426,8 @@ async fn resend(admin: &AdminClient, args: &ResendArgs, out: Output) -> anyhow::
     ensure!(
         failed == 0,
         "{failed} of {total} messages failed, and their details say why; after removing the cause, or with \
-         another --destination, `--all --state open` resends what is left"
+         another --destination, {} resends what is left",
+        args.what_is_left(&failed_ids)
     );
     Ok(())
 }

@@ -218,12 +218,12 @@ async fn reset(admin: &AdminClient, args: &ResetArgs, out: Output) -> anyhow::Re
         .flat_map(rmq_admin::Answers::successes)
         .flat_map(|(_, moves)| moves)
         .collect();
-    let answers = admin
-        .reset_offsets(group, topic, queue.as_ref(), to)
+    let reset = admin
+        .reset_stepwise(group, topic, queue.as_ref(), to)
         .await
         .map_err(advise)?;
     let subject = format!("group {group} on topic {topic}");
-    let moved = answers.successes().flat_map(|(_, outcome)| &outcome.0);
+    let moved = reset.made().flat_map(|(_, outcome)| &outcome.0);
     let queues = moved.map(|(queue, to)| MoveView {
         broker: &queue.broker,
         queue: queue.id,
@@ -236,12 +236,12 @@ async fn reset(admin: &AdminClient, args: &ResetArgs, out: Output) -> anyhow::Re
     let view = ResetView {
         change: ChangeView {
             subject,
-            servers: answers.iter().map(row).collect(),
+            servers: reset.answers.iter().map(row).collect(),
         },
         queues: queues.collect(),
     };
     out.answer(&view, ResetView::text)?;
-    require_all(&answers)
+    require_all(&reset.answers)
 }
 
 /// Fails where the reset itself would.

@@ -17,7 +17,7 @@ use serde::Serialize;
 use super::{
     advice::advise,
     archive::text::moment,
-    outcome::{Row, require_all},
+    outcome::require_all,
     output::{Output, Table, cell},
     scope::ScopeArgs,
 };
@@ -132,9 +132,6 @@ struct PreviewView {
     /// What fewer read queues, another permission or another type would hide.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     hidden: Vec<Holding>,
-    /// The settings that each broker would get.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    servers: Vec<Row>,
 }
 
 impl PreviewView {
@@ -147,7 +144,6 @@ impl PreviewView {
             needs_confirmation: brokers.iter().any(|it| needs_confirmation(&it.report)),
             brokers,
             hidden: Vec::new(),
-            servers: Vec::new(),
         }
     }
 
@@ -178,7 +174,6 @@ pub(super) fn preview(
     topic: &TopicName,
     answers: &Answers<Option<RetentionPreview>>,
     hidden: Remains,
-    planned: Vec<Row>,
     out: Output,
 ) -> anyhow::Result<()> {
     if answers.successes().next().is_none() {
@@ -186,7 +181,6 @@ pub(super) fn preview(
         require_all(answers)?;
     }
     let mut view = PreviewView::of(topic, answers);
-    view.servers = planned;
     if hidden.is_clear() {
         return out.report(&view, answers, PreviewView::text);
     }

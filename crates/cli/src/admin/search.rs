@@ -60,6 +60,10 @@ impl SearchArgs {
             || self.cursor.is_some()
     }
 
+    pub(super) fn is_limited(&self) -> bool {
+        self.max.is_some()
+    }
+
     /// Narrows `search` by these options, and visits each message until `visit` returns false.
     pub(super) async fn for_each(
         &self,

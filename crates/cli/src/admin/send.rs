@@ -140,7 +140,10 @@ pub(super) async fn run(admin: &AdminClient, args: &SendArgs, out: Output) -> an
     let body = whole.or_else(|| args.body.clone().map(Bytes::from));
     let mut stop = StopSignal::listen(false)?;
     let sender = admin.patient_sender(&args.topic, &to, ELECTION_WAIT).await;
-    let sender = sender.map_err(advise)?;
+    let mut sender = sender.map_err(advise)?;
+    if args.message_group.is_some() {
+        sender.keep_homes().await.map_err(advise)?;
+    }
     let shows_each = args.body.is_none() || args.count <= LINES_MAX || out == Output::Json;
     let mut sending = Sending {
         sender,
@@ -232,6 +235,16 @@ impl Sending<'_> {
             say!(
                 "warning: {} is a FIFO topic, but a message without --message-group goes to any queue and keeps no order",
                 self.args.topic
+            );
+        }
+        // All messages of a run have one key, so only a new queue can mean that it has moved.
+        if !self.by_queue.contains_key(&sent.queue.to_string())
+            && let Some(broker) = self.sender.home_moved_by(&message).await
+        {
+            say!(
+                "warning: broker group {} is down, so earlier messages with this sharding key or lite topic may be in \
+                 another queue; a topic with keep.order=true moves none",
+                visible(&broker)
             );
         }
         self.sent += 1;

@@ -28,6 +28,7 @@ use super::{
     scope::ScopeArgs,
     top,
 };
+use crate::say::say;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TopicVerb {
@@ -361,9 +362,8 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         &args.topic,
         args.scope.scope_or(Scope::Having(args.topic.clone())),
     );
-    let mut planned = Vec::new();
     if args.dry_run {
-        planned = plan(admin, topic, &change_of, &scope, out).await?;
+        plan(admin, topic, &change_of, &scope, out).await?;
     }
     let mut hidden = Remains::default();
     if change_of.may_hide() && !args.yes {
@@ -392,7 +392,7 @@ async fn alter(admin: &AdminClient, args: &AlterArgs, out: Output) -> anyhow::Re
         let previews = admin.preview_topic_change(topic, &change_of, &scope).await;
         let previews = previews.map_err(|error| nothing_to("alter", error))?;
         if args.dry_run {
-            return retention::preview(topic, &previews, hidden, planned, out);
+            return retention::preview(topic, &previews, hidden, out);
         }
         retention::guard(topic, &previews, out)?;
     }
@@ -465,21 +465,23 @@ fn alteration(
     view
 }
 
-/// The settings that a dry run would give each broker. A person sees them at once, and JSON has them in its one line.
+/// Warns of what brokers would refuse, and shows a person the settings that each would get. Scripts expect no such rows.
 async fn plan(
     admin: &AdminClient,
     topic: &TopicName,
     change_of: &TopicChange,
     scope: &Scope,
     out: Output,
-) -> anyhow::Result<Vec<Row>> {
+) -> anyhow::Result<()> {
+    for objection in change_of.objections() {
+        say!("warning: expect brokers to refuse this change: {objection}");
+    }
+    if out == Output::Json {
+        return Ok(());
+    }
     let answers = admin.preview_alter(topic, change_of, scope).await;
     let answers = answers.map_err(|error| nothing_to("alter", error))?;
-    let view = alteration(topic, change_of, &answers, "planned");
-    if out == Output::Table {
-        view.print(out)?;
-    }
-    Ok(view.servers)
+    alteration(topic, change_of, &answers, "planned").print(out)
 }
 
 /// Settings in one line.

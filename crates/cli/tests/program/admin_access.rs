@@ -62,14 +62,18 @@ impl Secured {
         cluster
     }
 
-    /// Standard output of a success, or standard error of a failure.
-    fn admin(&self, user: &str, password_file: &str, line: &str) -> Result<String, String> {
-        let output = rocketmq(&["admin", "--timeout=30", "-n", &self.name_server])
+    fn output(&self, user: &str, password_file: &str, line: &str) -> std::process::Output {
+        rocketmq(&["admin", "--timeout=30", "-n", &self.name_server])
             .args(["--access-key", user, "--secret-key-file", password_file])
             .args(line.split(' '))
             .current_dir(&self.dir)
             .output()
-            .unwrap();
+            .unwrap()
+    }
+
+    /// Standard output of a success, or standard error of a failure.
+    fn admin(&self, user: &str, password_file: &str, line: &str) -> Result<String, String> {
+        let output = self.output(user, password_file, line);
         let [out, errors] =
             [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
         assert!(!out.contains("secret-one") && !errors.contains("secret-one"));
@@ -109,6 +113,35 @@ fn a_denied_command_gives_its_cause_once() {
         .admin("billing", "one", "consume orders -b broker-0")
         .unwrap_err();
     assert_eq!(said.matches("NO_PERMISSION").count(), 1, "{said}");
+}
+
+#[test]
+fn a_copy_of_offsets_that_is_denied_halfway_reports_what_it_moved() {
+    let cluster = Secured::start();
+    for line in [
+        "topic create audit -q 1 -b broker-0",
+        "send audit x",
+        "group create old",
+        "group create new",
+        "offset reset -g old -t audit --to earliest",
+        "offset reset -g old -t orders --to earliest",
+        "offset reset -g new -t audit --to latest",
+        "user create billing --password-file one",
+        "acl set billing Group:old Group:new Topic:audit --allow All",
+        "acl set billing Topic:orders --allow Get",
+    ] {
+        cluster.root(line).unwrap();
+    }
+    let output = cluster.output("billing", "one", "offset copy old new -b broker-0 -ojson");
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success() && error.contains("Topic:orders"),
+        "{error}"
+    );
+    let printed: Value = serde_json::from_slice(&output.stdout).expect(&error);
+    let moved = json!({"broker": "broker-0", "topic": "audit", "queue": 0, "from": 1, "to": 0});
+    assert_eq!(printed["queues"], json!([moved]));
+    assert_eq!(printed["partial"], true);
 }
 
 #[test]

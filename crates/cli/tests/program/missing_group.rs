@@ -45,12 +45,16 @@ impl Cluster {
         {
             cluster.succeeds(line);
         }
-        lost.kill();
+        cluster.lose(lost);
+        cluster
+    }
+
+    fn lose(&self, group: Running) {
+        group.kill();
         eventually("the NameServer has dropped the group", || {
-            let status = cluster.said("status -o json").1;
+            let status = self.said("status -o json").1;
             serde_json::from_str::<Value>(&status).unwrap()["nameServers"][0]["brokers"] == 1
         });
-        cluster
     }
 
     fn said(&self, line: &str) -> (bool, String, String) {
@@ -119,6 +123,35 @@ fn every_command_that_fans_out_fails_and_names_a_group_that_the_name_server_drop
     cluster.succeeds("cluster forget --group lost");
     assert!(cluster.succeeds("status").contains("1 of 1"));
     cluster.succeeds("topic create later");
+}
+
+#[test]
+fn a_message_group_does_not_move_to_another_queue_while_a_broker_group_is_lost() {
+    let cluster = Cluster::with_a_lost_group();
+    let (ok, out, err) = cluster.said("send both x --message-group x7");
+    assert!(
+        !ok && err.contains("lost") && err.contains("keep.order"),
+        "{out}{err}"
+    );
+    cluster.succeeds("send onlyAlive x --message-group x7");
+    let (ok, _, err) = cluster.said("send both x -p __SHARDINGKEY=x7 --count 2");
+    assert!(
+        ok && err.matches("warning: broker group lost").count() == 1,
+        "{err}"
+    );
+
+    let lost = cluster.group("lost");
+    eventually("the group is back", || cluster.said("status").0);
+    cluster.succeeds("send both x --message-group x7");
+
+    cluster.succeeds("topic create kept -q 1 -a keep.order=true");
+    eventually("its list of queues is fixed", || {
+        cluster.attempt("topic scale kept").0["phase"] == "Stable"
+    });
+    let send = "send kept x --message-group a";
+    assert!(cluster.succeeds(send).contains("alive/0"));
+    cluster.lose(lost);
+    assert!(cluster.succeeds(send).contains("alive/0"));
 }
 
 #[test]

@@ -68,8 +68,9 @@ pub(super) fn search(cx: &Context, topic: TopicName) -> Result<Search> {
 
 /// Adds the options that all searching commands share.
 pub(super) fn with_filters(command: CommandLine, cx: &Context, search: &Search) -> CommandLine {
+    let from = search.from.map(|time| time.millis().to_string());
     command
-        .option("--from", search.from.map_or(0, Timestamp::millis))
+        .option("--from", from.as_deref().unwrap_or("earliest"))
         .optional("--to", search.to.map(Timestamp::millis))
         .optional("--tags", cx.param("tags"))
         .optional("--sql", cx.param("sql"))

@@ -127,7 +127,7 @@ impl From<SendError> for Error {
         match error {
             SendError::NameServer(error) => error.into(),
             SendError::Broker(error) => super::refusal(&error),
-            SendError::Unknown(_) => Self::unavailable(error),
+            SendError::Unknown(_) | SendError::NoHome { .. } => Self::unavailable(error),
             SendError::NoQueue { .. }
             | SendError::Property { .. }
             | SendError::PropertiesTooLong { .. } => Self::invalid(error),

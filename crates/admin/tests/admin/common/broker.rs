@@ -33,6 +33,8 @@ pub(crate) struct Broker {
     pub members: Mutex<Vec<Connection>>,
     /// Codes that are refused, with code and remark.
     pub refusals: Mutex<BTreeMap<i32, (i32, String)>>,
+    /// The queue whose resets are refused.
+    pub busy_queue: Mutex<Option<i32>>,
     /// Bodies of answers to codes that nothing else answers.
     pub given: Mutex<BTreeMap<i32, Vec<u8>>>,
     /// First offset of every queue.
@@ -395,6 +397,11 @@ impl Broker {
                 let to = number(request, "commitOffset");
                 self.committed.lock().unwrap().insert(key, to);
                 ok()
+            }
+            req::INVOKE_BROKER_TO_RESET_OFFSET
+                if *self.busy_queue.lock().unwrap() == Some(queue) =>
+            {
+                error(resp::SYSTEM_BUSY, "busy")
             }
             req::INVOKE_BROKER_TO_RESET_OFFSET => {
                 let set = [(self.key(&topic, 0), number(request, "timestamp"))];

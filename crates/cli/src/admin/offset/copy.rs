@@ -1,7 +1,9 @@
 //! `admin offset copy`: makes a consumer group go on where another one is.
 
-use anyhow::ensure;
-use rmq_admin::{AdminClient, CopiedOffset, OffsetCopy, OnBroker, Scope};
+use anyhow::{bail, ensure};
+use rmq_admin::{
+    AdminClient, CommandLine, CopiedOffset, OffsetCopy, OnBroker, Scope, Uncopied, UncopiedQueue,
+};
 use rmq_types::{GroupName, TopicName};
 use serde::Serialize;
 
@@ -9,7 +11,7 @@ use crate::admin::{
     advice::advise,
     outcome::require_all,
     output::{Output, Table, cell},
-    progress::is_known,
+    progress::{is_among, is_known},
     scope::ScopeArgs,
 };
 
@@ -32,9 +34,11 @@ pub(in crate::admin) struct CopyArgs {
 }
 
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct CopyView {
     outcome: &'static str,
     queues: Vec<OnBroker<CopiedOffset>>,
+    not_copied: Vec<OnBroker<UncopiedQueue>>,
 }
 
 pub(super) async fn run(admin: &AdminClient, args: &CopyArgs, out: Output) -> anyhow::Result<()> {
@@ -56,40 +60,108 @@ pub(super) async fn run(admin: &AdminClient, args: &CopyArgs, out: Output) -> an
         is_known(admin, source, &scope).await?,
         "group {source} does not exist; see `rocketmq admin group list`"
     );
-    ensure!(
-        is_known(admin, destination, &scope).await?,
-        "group {destination} does not exist; create it with `rocketmq admin group create {destination}`"
-    );
-    let answers = admin.copy_offsets(copy, &scope).await.map_err(advise)?;
-    let queues = answers.successes().flat_map(|(target, moves)| {
-        moves.iter().map(|it| OnBroker {
-            broker: target.label().to_owned(),
-            report: it.clone(),
-        })
-    });
-    let view = CopyView {
+    require_destination(admin, copy, &scope).await?;
+    let copied = admin.copy_offsets(copy, &scope).await.map_err(advise)?;
+    let mut view = CopyView {
         outcome: if args.dry_run { "planned" } else { "copied" },
-        queues: queues.collect(),
+        queues: Vec::new(),
+        not_copied: Vec::new(),
     };
+    for (broker, made) in copied.made() {
+        view.queues.extend(on_broker(broker, &made.moves));
+        view.not_copied.extend(on_broker(broker, &made.uncopied));
+    }
     if view.queues.is_empty() {
-        require_all(&answers)?;
-        anyhow::bail!(
+        require_all(&copied.answers)?;
+        bail!(
             "group {source} has no offsets to copy; see `rocketmq admin group progress {source}`"
         );
     }
-    out.report(&view, &answers, text)?;
+    out.report(&view, &copied.answers, |view| text(view, copy))?;
     if args.dry_run {
         out.remark("nothing was changed");
     }
     Ok(())
 }
 
-fn text(view: &CopyView) -> String {
-    Table::of(&view.queues)
+/// Fails unless the destination is on each broker that has an offset to copy, so that none is changed without the others.
+async fn require_destination(
+    admin: &AdminClient,
+    copy: OffsetCopy<'_>,
+    scope: &Scope,
+) -> anyhow::Result<()> {
+    let destination = copy.destination;
+    let mut create = CommandLine::new("group create").arg(destination);
+    let masters = admin.has_group(destination, scope).await.map_err(advise)?;
+    ensure!(
+        is_among(&masters)?,
+        "group {destination} does not exist; create it with `{create}`"
+    );
+    let lacking = masters.successes().filter(|(_, has_group)| !**has_group);
+    let mut lacking: Vec<_> = lacking.map(|(target, _)| target.label()).collect();
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    let preview = OffsetCopy {
+        dry_run: true,
+        ..copy
+    };
+    let planned = admin.copy_offsets(preview, scope).await.map_err(advise)?;
+    lacking.retain(|name| {
+        let mut brokers = planned.made();
+        brokers.any(|(broker, it)| broker == *name && !it.moves.is_empty())
+    });
+    for broker in &lacking {
+        create = create.option("--broker", broker);
+    }
+    ensure!(
+        lacking.is_empty(),
+        "nothing was changed: consumer group {destination} is missing on {}; create it there with `{create}`",
+        lacking.join(", ")
+    );
+    Ok(())
+}
+
+fn on_broker<T: Clone>(broker: &str, reports: &[T]) -> impl Iterator<Item = OnBroker<T>> {
+    reports.iter().map(move |report| OnBroker {
+        broker: broker.to_owned(),
+        report: report.clone(),
+    })
+}
+
+fn text(view: &CopyView, copy: OffsetCopy<'_>) -> String {
+    let moves = Table::of(&view.queues)
         .column("TOPIC", |it| &it.report.topic)
         .column("BROKER", |it| &it.broker)
         .column("QUEUE", |it| it.report.queue)
         .column("OLD OFFSET", |it| cell(it.report.from))
         .column("NEW OFFSET", |it| it.report.to)
-        .render()
+        .render();
+    let notes = view.not_copied.iter().map(|it| note(it, copy));
+    Vec::from_iter([moves].into_iter().chain(notes)).join("\n")
+}
+
+fn note(left: &OnBroker<UncopiedQueue>, copy: OffsetCopy<'_>) -> String {
+    let OffsetCopy {
+        source,
+        destination,
+        ..
+    } = copy;
+    let report = &left.report;
+    let why = match (report.reason, report.stays_at) {
+        (Uncopied::NoOffset, Some(offset)) => {
+            format!("{source} has no offset there, so {destination} stays at {offset}")
+        }
+        (Uncopied::NoOffset, None) => {
+            format!(
+                "{source} has no offset there, so the consumers of {destination} choose where to start"
+            )
+        }
+        (Uncopied::Retries, _) => format!("retries stay with {source}, so let it finish them"),
+        (Uncopied::SystemTopic, _) => "it holds dead letters or belongs to the system".to_owned(),
+    };
+    format!(
+        "note: queue {}/{} of {}, with {} unread, is not copied: {why}",
+        left.broker, report.queue, report.topic, report.unread
+    )
 }

@@ -8,7 +8,7 @@ use rmq_admin::{AdminClient, Scope};
 use rmq_types::{ClusterName, GroupName, TopicName};
 use serde_json::Value;
 
-use super::{Draft, Wishes, check_kubernetes_name, objects};
+use super::{Draft, Wishes, check_kubernetes_name, left_out, objects};
 use crate::admin::{advice::advise, output::Output};
 
 #[derive(Debug, clap::Args)]
@@ -74,6 +74,7 @@ pub(crate) async fn run(admin: &AdminClient, args: &ExportArgs, out: Output) -> 
     };
     objects::add_topics(&mut draft);
     objects::add_consumer_groups(&mut draft);
+    draft.notes.extend(left_out::notes(&inventory));
     for topic in &args.topics {
         require(&draft.objects, "topic", topic.as_str())?;
     }

@@ -5,6 +5,7 @@
 
 mod cluster;
 pub(crate) mod export;
+mod left_out;
 mod objects;
 #[cfg(test)]
 mod tests;

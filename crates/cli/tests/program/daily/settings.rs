@@ -1,7 +1,8 @@
 //! The settings of topics and consumer groups: changing them, and exporting them.
 
 use super::two_groups;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, assert_success};
+use serde_json::json;
 
 #[test]
 fn a_change_of_queues_shows_the_new_settings_beside_the_old_ones() {
@@ -11,9 +12,60 @@ fn a_change_of_queues_shows_the_new_settings_beside_the_old_ones() {
     let planned = cluster.text(&["topic", "alter", "orders", "-q8", "--dry-run"]);
     assert!(planned.contains(&format!("planned: {both}")), "{planned}");
     let planned = cluster.admin("topic alter orders -q8 --dry-run");
-    assert_eq!(planned["servers"][0]["detail"], both);
+    assert_eq!(
+        planned,
+        json!({"topic": "orders", "removedMessages": 0, "needsConfirmation": false, "brokers": []})
+    );
     let changed = cluster.text(&["topic", "alter", "orders", "-q8"]);
     assert!(changed.contains(&format!("changed: {both}")), "{changed}");
+}
+
+#[test]
+fn a_dry_run_warns_of_exactly_the_attributes_that_the_broker_then_refuses() {
+    let cluster = Cluster::start();
+    cluster.admin("topic create orders -q 1");
+    for (attribute, is_refused) in [
+        ("bogus=1", true),
+        ("message.type=XX", true),
+        ("queue.type=SimpleCQ", true),
+        ("reserve.time=-2", true),
+        ("keep.order=false", true),
+        ("message.type=FIFO", false),
+        ("reserve.time=-1", false),
+        ("retention=36h", false),
+        ("keep.order=true", false),
+    ] {
+        let alter = |flag| cluster.output(&["topic", "alter", "orders", "-a", attribute, flag]);
+        let planned = alter("--dry-run");
+        assert_success(&planned);
+        let warns = String::from_utf8_lossy(&planned.stderr).contains("expect brokers to refuse");
+        assert_eq!(warns, is_refused, "{attribute}");
+        assert_eq!(alter("--yes").status.success(), !is_refused, "{attribute}");
+    }
+}
+
+#[test]
+fn an_export_names_the_settings_that_its_objects_do_not_carry() {
+    let cluster = Cluster::start();
+    for words in [
+        "topic create listed --ordered",
+        "topic create reserved -a reserve.time=100",
+        "topic create carried --fifo --retention 36h -a keep.order=true",
+        "group create billing --patience 26h --mode pop",
+    ] {
+        cluster.admin(words);
+    }
+    let output = cluster.output(&["export", "--name", "shop"]);
+    assert_success(&output);
+    let note = |topic: &str, setting: &str| {
+        format!(
+            "note: the object of topic {topic} has no field for these settings, so they are not exported: {setting}\n"
+        )
+    };
+    assert_eq!(
+        String::from_utf8_lossy(&output.stderr),
+        note("listed", "ordered=true") + &note("reserved", "reserve.time=100")
+    );
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn the_console_and_the_cli_select_the_same_messages_by_a_json_field() {
     cluster.finds(path, &[r#"{"n":50}"#]);
     let view = cluster.view(path);
     assert_eq!(view["results"]["scanned"], 3);
-    assert!(text(&view["command"]).contains("--field 'n>10'"));
+    assert!(text(&view["command"]).contains("--from earliest --field 'n>10'"));
     let found = cluster.admin_json("message -t orders --from 1d --field n>10");
     assert_eq!(column(&found, "body"), json!([r#"{"n":50}"#]));
     assert_eq!(cluster.status("/messages?topic=orders&field=n%3E"), 400);

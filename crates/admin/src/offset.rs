@@ -199,11 +199,8 @@ impl AdminClient {
             }
         }
         let id = queue.map(|queue| queue.id);
-        let work = |addr: String| async move {
-            let mut made = ResetOutcome::default();
-            let outcome = self.reset_at(&addr, group, topic, id, to, &mut made).await;
-            Ok(Steps { made, outcome })
-        };
+        let work =
+            |addr: String| async move { Ok(self.reset_at(&addr, group, topic, id, to).await) };
         Ok(Stepwise::of(ask_all(masters, work).await))
     }
 
@@ -215,13 +212,11 @@ impl AdminClient {
         topic: &TopicName,
         to: ResetTo,
     ) -> Result<ResetOutcome, AskError> {
-        let mut made = ResetOutcome::default();
-        self.reset_at(addr, group, topic, None, to, &mut made)
-            .await?;
-        Ok(made)
+        let Steps { made, outcome } = self.reset_at(addr, group, topic, None, to).await;
+        outcome.map(|()| made)
     }
 
-    /// Resets one queue of a broker, or all, and adds each to `made`. In the request, time −1 means the end and 0 the beginning.
+    /// Resets one queue of a broker, or all. In the request, time −1 means the end and 0 the beginning.
     pub(crate) async fn reset_at(
         &self,
         addr: &str,
@@ -229,8 +224,8 @@ impl AdminClient {
         topic: &TopicName,
         queue: Option<u32>,
         to: ResetTo,
-        made: &mut ResetOutcome,
-    ) -> Result<(), AskError> {
+    ) -> Steps<ResetOutcome> {
+        let mut made = ResetOutcome::default();
         let mut header = ResetOffset {
             group: group.as_str().into(),
             topic: topic.as_str().into(),
@@ -245,13 +240,14 @@ impl AdminClient {
             ResetTo::Timestamp(time) => header.timestamp = time.millis().max(0),
             ResetTo::Offset(offset) => header.offset = Some(wire(offset)),
             ResetTo::BeforeEnd(count) => {
-                return self
-                    .reset_before_end(addr, topic, header, count, made)
+                let outcome = self
+                    .reset_before_end(addr, topic, header, count, &mut made)
                     .await;
+                return Steps { made, outcome };
             }
         }
-        made.0.extend(self.send_reset(addr, &header).await?.0);
-        Ok(())
+        let outcome = self.send_reset(addr, &header).await.map(|all| made = all);
+        Steps { made, outcome }
     }
 
     /// Brokers know no such position, so each queue is reset to an offset of its own.

@@ -11,8 +11,8 @@ use rmq_types::{GroupName, QueueOffset, TopicName, pop::popped_topic, system};
 use serde::Serialize;
 
 use crate::{
-    AdminClient, AskError, QueueProgress, ResetOutcome, ResetTo, Scope, Stepwise, TargetError,
-    answers::Steps, holds_originals,
+    AdminClient, AskError, QueueProgress, ResetTo, Scope, Stepwise, TargetError, answers::Steps,
+    holds_originals,
 };
 
 /// Which offsets to copy.
@@ -162,16 +162,9 @@ impl AdminClient {
         for (topic, moved) in moves {
             if !copy.dry_run {
                 let to = ResetTo::Offset(QueueOffset::new(moved.to));
-                let mut reset = ResetOutcome::default();
-                self.reset_at(
-                    addr,
-                    copy.destination,
-                    &topic,
-                    Some(moved.queue),
-                    to,
-                    &mut reset,
-                )
-                .await?;
+                self.reset_at(addr, copy.destination, &topic, Some(moved.queue), to)
+                    .await
+                    .outcome?;
             }
             made.moves.push(moved);
         }

@@ -372,5 +372,6 @@ async fn a_reset_that_fails_halfway_reports_the_queues_that_it_moved() {
         .unwrap();
     assert!(reset.answers.errors()[0].contains("SYSTEM_BUSY"));
     let moved = reset.made().flat_map(|(_, outcome)| &outcome.0);
-    assert_eq!(Vec::from_iter(moved.map(|it| it.0.to_string())), ["a/0"]);
+    let moved: Vec<_> = moved.map(|it| it.0.to_string()).collect();
+    assert_eq!(moved, ["a/0"]);
 }

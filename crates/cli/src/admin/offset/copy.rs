@@ -1,6 +1,7 @@
 //! `admin offset copy`: makes a consumer group go on where another one is.
 
 use anyhow::{bail, ensure};
+use itertools::Itertools as _;
 use rmq_admin::{
     AdminClient, CommandLine, CopiedOffset, OffsetCopy, OnBroker, Scope, Uncopied, UncopiedQueue,
 };
@@ -138,7 +139,7 @@ fn text(view: &CopyView, copy: OffsetCopy<'_>) -> String {
         .column("NEW OFFSET", |it| it.report.to)
         .render();
     let notes = view.not_copied.iter().map(|it| note(it, copy));
-    Vec::from_iter([moves].into_iter().chain(notes)).join("\n")
+    [moves].into_iter().chain(notes).join("\n")
 }
 
 fn note(left: &OnBroker<UncopiedQueue>, copy: OffsetCopy<'_>) -> String {

@@ -1,11 +1,13 @@
 //! Whether what a server uses levels off.
 //!
-//! **Invariant:** pure. The samples are cut into three parts, and a measure keeps growing if the median of each part
-//! exceeds that of the one before by more than an allowance. So a spike or a single step is no growth.
+//! **Invariant:** pure. The samples are cut into four parts, and a measure keeps growing if the median of each part
+//! exceeds that of the one before by more than an allowance. So a spike is no growth, and neither is a single step,
+//! which can raise the medians of two parts.
 
 use std::fmt;
 use std::time::Duration;
 
+const PARTS: usize = 4;
 const KIB: u64 = 1024;
 const MIB: u64 = 1024 * KIB;
 
@@ -43,12 +45,12 @@ impl Measure {
     /// The step between two parts that chance explains.
     fn allowance(self, level: u64) -> u64 {
         match self {
-            Self::Memory => 2 * MIB,
-            Self::Descriptors => 5,
-            Self::Files => 10,
+            Self::Memory => 1536 * KIB,
+            Self::Descriptors => 4,
+            Self::Files => 8,
             // Its size follows the rate, and the time for which waiting messages hold it.
-            Self::Log => level / 4,
-            Self::State => 128 * KIB,
+            Self::Log => level / 6,
+            Self::State => 96 * KIB,
         }
     }
 
@@ -97,7 +99,7 @@ pub(super) struct Series {
 pub(super) struct Growth {
     pub(super) server: String,
     pub(super) measure: Measure,
-    medians: [u64; 3],
+    medians: [u64; PARTS],
 }
 
 impl fmt::Display for Growth {
@@ -119,9 +121,10 @@ impl Series {
             let seconds = later.time.as_secs();
             anyhow::bail!("{server} ended by itself, before second {seconds}: see its log");
         }
-        let size = judged.len() / 3;
+        let size = judged.len() / PARTS;
         let growth = Measure::ALL.into_iter().filter_map(|measure| {
-            let medians = [0, 1, 2].map(|part| median(&judged[part * size..][..size], measure));
+            let medians =
+                std::array::from_fn(|part| median(&judged[part * size..][..size], measure));
             let rises = |pair: &[u64]| pair[1] > pair[0] + measure.allowance(pair[0]);
             medians.windows(2).all(rises).then(|| Growth {
                 server: server.clone(),
@@ -187,6 +190,15 @@ mod tests {
         assert_eq!(growing(|second| memory(second / 200 * 50 * MIB)), []);
         let spikes = |second| memory(if second % 10 == 0 { second * MIB } else { 0 });
         assert_eq!(growing(spikes), []);
+    }
+
+    #[test]
+    fn a_gradual_step_is_no_growth_wherever_it_lies() {
+        // As when a member becomes master for the first time, and fills its buffers.
+        for start in 0..END.as_secs() {
+            let step = |second: u64| memory(second.saturating_sub(start).min(30) * 200 * KIB);
+            assert_eq!(growing(step), [], "from second {start}");
+        }
     }
 
     #[test]

@@ -111,10 +111,10 @@ impl<'a> Traffic<'a> {
     /// Waits for what is still owed, and judges the rest.
     pub(super) fn finish(&mut self) -> anyhow::Result<String> {
         // A message that stays owed fails `collect` within that time, unless it is delivered again and again.
-        let waited = until_every(ROUND / 12, OVERDUE * 2, "the end of all messages", || {
+        until_every(ROUND / 12, OVERDUE * 2, "the end of all messages", || {
             self.collect()?;
             Ok(self.owed_since().is_none())
-        });
+        })?;
         let mut tally = self.tally_of_visits;
         for flow in &mut self.flows {
             let group = &flow.stream.group;
@@ -122,7 +122,6 @@ impl<'a> Traffic<'a> {
             settled.with_context(|| format!("consumer group {group}"))?;
             tally += flow.ledger.tally;
         }
-        waited?;
         for Flow { stream, .. } in self.flows.iter().filter(|it| it.stream.kind != Kind::Visit) {
             let read = || Progress::of(&|line| self.site.admin(line), &stream.group);
             let mut losses = until_done(OVERDUE, "a group's progress", read)?.losses;

@@ -11,7 +11,6 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use parking_lot::Mutex;
 use rmq_protocol::body::{LiteAction, LiteClientInfo, LiteSubscription, LiteSubscriptionCtl};
 use rmq_protocol::header::{GetLiteClientInfo, NotifyUnsubscribeLite};
@@ -198,16 +197,46 @@ impl Proxy {
         if change.action == LiteAction::CompleteAdd {
             (subscriber.set.lock()).amend(&mut change.lite_topic_set, self.steady());
         }
-        let cmd = control(caller, &change);
-        let calls: Vec<_> = (route.readers())
-            .map(|(_, addr)| self.cluster.ask_of(&change.topic, addr, cmd.clone()))
-            .collect();
-        let answers = join_all(calls).await;
+        let masters = route.readers().map(|(_, addr)| addr).collect();
+        let answers = self.send_change(caller, &change, masters).await;
         // A client drops a partial change that failed, but its whole set is true in any case.
-        if answers.iter().all(Result::is_ok) || is_whole && answers.iter().any(Result::is_ok) {
+        let is_accepted = if is_whole {
+            answers.iter().any(Result::is_ok)
+        } else {
+            answers.iter().all(Result::is_ok)
+        };
+        if is_accepted {
             subscriber.set.lock().apply(change, self.steady());
         }
         answers.into_iter().try_for_each(|answer| answer.map(drop))
+    }
+
+    /// Sends a change to the masters, and returns the responses that the client has to wait for.
+    ///
+    /// Java's client sends its whole set while it starts, and never receives if that takes a second. So a master that
+    /// hangs does not hold up a whole set: it asks for the set at the next pop, and clients repeat theirs.
+    async fn send_change(
+        &self,
+        caller: &Caller,
+        change: &LiteSubscription,
+        masters: Vec<&str>,
+    ) -> Vec<Result<Command, Refusal>> {
+        let cmd = control(caller, change);
+        let ask = |addr| self.cluster.ask_of(&change.topic, addr, cmd.clone());
+        let mut round = self.cluster.asker.at_once(masters, ask);
+        let is_repeated = change.action == LiteAction::CompleteAdd;
+        // The set of a client that starts has no name that a master must accept.
+        if is_repeated && change.lite_topic_set.is_empty() {
+            round.have_enough();
+        }
+        let mut answers = Vec::new();
+        while let Some((_, answer)) = round.next().await {
+            if is_repeated && answer.is_ok() {
+                round.have_enough();
+            }
+            answers.push(answer);
+        }
+        answers
     }
 
     /// Gives a client's set to the master at `addr`, which has asked for it.

@@ -10,6 +10,7 @@ use rmq_proxy::proto::v2::LiteSubscriptionAction::{CompleteAdd, PartialAdd, Part
 use rmq_proxy::proto::v2::offset_option::OffsetType;
 use rmq_proxy::proto::v2::telemetry_command::Command as Told;
 use rmq_proxy::proto::v2::{self, ClientType, Code, settings::PubSub};
+use rmq_testing::soon;
 use tonic::Streaming;
 
 use crate::common::{
@@ -305,6 +306,30 @@ async fn a_new_master_gets_the_set_within_the_next_receive() {
         assert_eq!(pop(&stage, &[("x", 0)]).await.messages.len(), 1);
         assert_eq!(set_at(&stage, A), ["x", "y", "z"]);
     }
+}
+
+#[tokio::test]
+async fn a_whole_set_does_not_wait_for_a_frozen_master_which_gets_it_later() {
+    let stage = stage().await;
+    assert_eq!(pop(&stage, &[]).await.code(), Code::MessageNotFound);
+    stage.fake.set(|state| state.frozen.push(A));
+    let whole = sync(&stage, change(CompleteAdd, &["x"]));
+    assert_eq!(soon(whole).await, Code::Ok);
+    assert_eq!(set_at(&stage, B), ["x"]);
+    stage.fake.set(|state| state.frozen.clear());
+    assert_eq!(pop(&stage, &[("x", 0)]).await.messages.len(), 1);
+    assert_eq!(set_at(&stage, A), ["x"]);
+}
+
+#[tokio::test]
+async fn the_empty_set_of_a_starting_client_does_not_wait_while_every_master_is_frozen() {
+    let stage = stage().await;
+    assert_eq!(pop(&stage, &[]).await.code(), Code::MessageNotFound);
+    stage.fake.set(|state| state.frozen.extend([A, B]));
+    assert_eq!(soon(sync(&stage, change(CompleteAdd, &[]))).await, Code::Ok);
+    stage.fake.set(|state| state.frozen.clear());
+    assert_eq!(sync(&stage, change(PartialAdd, &["x"])).await, Code::Ok);
+    assert_eq!(pop(&stage, &[("x", 0)]).await.messages.len(), 1);
 }
 
 #[tokio::test]

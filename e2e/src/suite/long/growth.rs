@@ -46,7 +46,8 @@ impl Measure {
     fn allowance(self, level: u64) -> u64 {
         match self {
             Self::Memory => 1536 * KIB,
-            Self::Descriptors => 4,
+            // A broker has a quarter more as master, and its role changes every few minutes.
+            Self::Descriptors => (level / 20).max(4),
             Self::Files => 8,
             // Its size follows the rate, and the time for which waiting messages hold it.
             Self::Log => level / 6,

@@ -1,6 +1,7 @@
 //! One step of a run: a row of the catalogue with the tests that were chosen from it.
 //!
-//! **Invariant:** a step's own output goes to a log of its name. A step that was to run tests and ran none has failed.
+//! **Invariant:** a step's own output goes to a log of its name. A step that was to run tests and ran none has failed,
+//! and so has one whose tool ends with an error, whatever it has reported.
 
 use super::options::ALL;
 use super::outcome::{self, FAILURE_LINES_MAX, Outcome, Report};
@@ -168,10 +169,7 @@ impl Step {
             .args(selection(packages))
             .args(["--", "--exact"])
             .args(&names);
-        let mut outcome = tests(cargo, log, place)?;
-        // Nextest also counts the tests that were not chosen.
-        outcome.skipped = (names.len() as u64).saturating_sub(outcome.passed + outcome.failed);
-        Ok(outcome)
+        Ok(among_chosen(tests(cargo, log, place)?, names.len()))
     }
 
     fn command(&self, program: impl AsRef<OsStr>) -> Command {
@@ -190,6 +188,18 @@ impl Step {
         command.envs(unset.cloned());
         command
     }
+}
+
+/// Nextest also counts the tests that were not chosen as skipped, and Cargo succeeds if none of the chosen ones runs.
+fn among_chosen(mut outcome: Outcome, chosen: usize) -> Outcome {
+    let ran = outcome.passed + outcome.failed;
+    if ran == 0 {
+        let why = "FAILED: none of the chosen tests has a result";
+        outcome.failed = 1;
+        outcome.failures.push(why.to_owned());
+    }
+    outcome.skipped = (chosen as u64).saturating_sub(outcome.passed + outcome.failed);
+    outcome
 }
 
 /// Cargo's options for these crates, or for all. Each crate's tests use `dev/features`, so that any selection shares
@@ -215,33 +225,37 @@ fn nextest_arguments(threads: Option<&str>) -> Vec<&str> {
 
 fn build(command: Command, log: &Path, place: &str) -> anyhow::Result<Outcome> {
     let ended = process::run(command, log, place)?;
-    let outcome = if ended.status.success() {
-        Outcome::default()
-    } else {
-        Outcome::broken(process::tail(log, FAILURE_LINES_MAX))
-    };
-    Ok(Outcome {
-        cpu: ended.cpu,
-        ..outcome
-    })
+    Ok(with_end(Outcome::default(), &ended, log))
 }
 
 fn tests(command: Command, log: &Path, place: &str) -> anyhow::Result<Outcome> {
     let ended = process::run(command, log, place)?;
     let text = process::text(log)?;
-    let mut outcome = outcome::count_nextest(&text).unwrap_or_else(|| Outcome {
+    let outcome = outcome::count_nextest(&text).unwrap_or_else(|| Outcome {
         failures: outcome::failures_of_unit_tests(&text),
         ..outcome::count_unit_tests(&text)
     });
+    Ok(with_end(outcome, &ended, log))
+}
+
+/// A tool can fail without a failed test: the code does not compile, the process is killed, or the runner finds after
+/// its report that a server broke a rule for locks.
+fn with_end(mut outcome: Outcome, ended: &process::Ended, log: &Path) -> Outcome {
     if !ended.status.success() && outcome.failed == 0 {
-        // It did not compile, or a test ended its process.
         outcome.failed = 1;
-        outcome.failures = process::tail(log, FAILURE_LINES_MAX);
+        outcome.failures = last_words(ended, log);
     }
-    Ok(Outcome {
-        cpu: ended.cpu,
-        ..outcome
-    })
+    outcome.cpu = ended.cpu;
+    outcome
+}
+
+fn last_words(ended: &process::Ended, log: &Path) -> Vec<String> {
+    let mut lines = process::tail(log, FAILURE_LINES_MAX);
+    if lines.is_empty() {
+        lines.push("its log is empty: check whether the log's volume is full".to_owned());
+    }
+    lines.push(format!("FAILED: it ended with {}", ended.status));
+    lines
 }
 
 pub(super) fn runner() -> PathBuf {
@@ -267,14 +281,16 @@ fn suite(mut command: Command, log: &Path, place: &str) -> anyhow::Result<Outcom
         .arg(&report)
         .env("ROCKETMQ_BIN", tested_binary());
     let ended = process::run(command, log, place)?;
-    let outcome = match std::fs::read_to_string(&report) {
-        Ok(text) => outcome::count_cases(&serde_json::from_str::<Report>(&text)?),
-        Err(_) => Outcome::broken(process::tail(log, FAILURE_LINES_MAX)),
+    let text = std::fs::read_to_string(&report).unwrap_or_default();
+    let outcome = match serde_json::from_str::<Report>(&text) {
+        Ok(cases) => outcome::count_cases(&cases),
+        Err(error) => {
+            let mut why = last_words(&ended, log);
+            why.push(format!("{} has no results: {error}", report.display()));
+            Outcome::broken(why)
+        }
     };
-    Ok(Outcome {
-        cpu: ended.cpu,
-        ..outcome
-    })
+    Ok(with_end(outcome, &ended, log))
 }
 
 #[cfg(test)]
@@ -312,6 +328,35 @@ mod tests {
     fn nextest_never_retries_and_runs_as_many_tests_at_once_as_asked() {
         assert!(nextest_arguments(None).ends_with(&["--retries=0"]));
         assert!(nextest_arguments(Some("16")).ends_with(&["--retries=0", "--test-threads", "16"]));
+    }
+
+    #[test]
+    fn only_chosen_tests_count_as_skipped_and_one_of_them_must_run() {
+        let judged = |passed| {
+            let reported = Outcome {
+                passed,
+                skipped: 90,
+                ..Outcome::default()
+            };
+            let outcome = among_chosen(reported, 3);
+            (outcome.failed, outcome.skipped)
+        };
+        assert_eq!(judged(2), (0, 1));
+        assert_eq!(judged(0), (1, 2));
+    }
+
+    #[test]
+    fn a_runner_that_fails_after_a_clean_report_has_failed() {
+        let log = std::env::temp_dir().join(format!("xtask-late-{}.log", std::process::id()));
+        let script = r#"echo '{"cases":[{"name":"a","outcome":"passed","detail":""}]}' > "$4"
+            echo a server broke a rule; exit 1"#;
+        let mut runner = Command::new("sh");
+        runner.args(["-c", script, "runner"]);
+        let outcome = suite(runner, &log, "").unwrap();
+        std::fs::remove_file(log.with_extension("report.json")).unwrap();
+        std::fs::remove_file(log).unwrap();
+        assert_eq!((outcome.passed, outcome.failed), (1, 1));
+        assert!(outcome.failures.concat().contains("broke a rule"));
     }
 
     #[test]

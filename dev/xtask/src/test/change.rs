@@ -4,11 +4,15 @@
 //! [`COSTLY`] ones, and says what it left out.
 
 use super::catalogue;
+use super::readers::named_paths;
 use super::row::{Depth, Kind, Row};
 use crate::workspace::{self, Package};
 use anyhow::Context as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+
+const MAIN: &str = "main";
+const REMOTE_MAIN: &str = "origin/main";
 
 /// Files that every crate is built or tested with.
 const OF_ALL: &[&str] = &[
@@ -88,13 +92,15 @@ impl Change {
         let mut touched = BTreeSet::new();
         // The crates whose changes other crates can see.
         let mut built = BTreeSet::new();
+        // This file names many paths, and reads none of them.
+        for (source, code) in sources.iter().filter(|(path, _)| *path != file!()) {
+            let reader = owner(packages, source).filter(|it| reads_any(it, source, code, &files));
+            touched.extend(reader.map(|package| package.name.clone()));
+        }
         for file in &files {
             if OF_ALL.contains(&file.as_str()) {
                 touched.extend(packages.iter().map(|package| package.name.clone()));
             }
-            let readers = sources.iter().filter(|(_, text)| reads(text, file));
-            let readers = readers.filter_map(|(path, _)| owner(packages, path));
-            touched.extend(readers.map(|package| package.name.clone()));
             let is_page = Path::new(file).extension().is_some_and(|it| it == "md");
             if let Some(package) = owner(packages, file).filter(|_| !is_page) {
                 touched.insert(package.name.clone());
@@ -108,6 +114,10 @@ impl Change {
             touched,
             dependents,
         }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.files.is_empty()
     }
 
     pub(super) fn packages(&self) -> Vec<String> {
@@ -178,6 +188,24 @@ impl Change {
     }
 }
 
+/// What the quick depth compares with unless `--since` says.
+pub(super) fn default_base() -> &'static str {
+    let git = |words: &[&str]| workspace::output("git", words);
+    let branch = git(&["branch", "--show-current"]).unwrap_or_default();
+    base_among(branch.trim(), |name| {
+        git(&["rev-parse", "--verify", name]).is_ok()
+    })
+}
+
+/// Commits on `main` itself differ only from the remote's, and a clone of another branch has no `main` of its own.
+fn base_among(branch: &str, exists: impl Fn(&str) -> bool) -> &'static str {
+    if (branch == MAIN || !exists(MAIN)) && exists(REMOTE_MAIN) {
+        REMOTE_MAIN
+    } else {
+        MAIN
+    }
+}
+
 fn is_rust(path: &Path) -> bool {
     path.extension().is_some_and(|it| it == "rs")
 }
@@ -186,14 +214,13 @@ fn is_test(file: &str) -> bool {
     file.contains("/tests/") || file.ends_with("/tests.rs")
 }
 
-/// Whether Rust code names the file, or a folder above it, by a path that leaves its own folder.
-fn reads(code: &str, file: &str) -> bool {
-    let paths = Path::new(file)
-        .ancestors()
-        .filter(|path| !path.as_os_str().is_empty());
-    paths
-        .map(|path| format!("../{}\"", path.display()))
-        .any(|literal| code.contains(&literal))
+/// Whether a Rust file of this crate names one of the files, or a folder above it.
+fn reads_any(package: &Package, source: &str, code: &str, files: &[String]) -> bool {
+    let folder = package.manifest_path.parent();
+    let folder = folder.and_then(|it| it.strip_prefix(workspace::root()).ok());
+    let named = named_paths(code, source.as_ref(), folder.unwrap_or(Path::new("")));
+    let is_named = |file: &String| named.iter().any(|it| Path::new(file).starts_with(it));
+    files.iter().any(is_named)
 }
 
 /// The innermost crate whose folder has the file.
@@ -245,6 +272,14 @@ mod tests {
             .filter(|row| change.runs(row))
             .map(|row| row.name)
             .collect()
+    }
+
+    #[test]
+    fn the_remote_stands_in_for_a_main_that_is_checked_out_or_missing() {
+        assert_eq!(base_among("topic", |_| true), MAIN);
+        assert_eq!(base_among(MAIN, |_| true), REMOTE_MAIN);
+        assert_eq!(base_among("", |name| name == REMOTE_MAIN), REMOTE_MAIN);
+        assert_eq!(base_among(MAIN, |name| name == MAIN), MAIN);
     }
 
     #[test]

@@ -12,11 +12,12 @@ mod options;
 mod outcome;
 mod plan;
 mod process;
+mod readers;
 mod row;
 mod schedule;
 mod step;
 
-use crate::workspace::{self, root, say};
+use crate::workspace::{self, Package, root, say};
 use anyhow::Context as _;
 use change::Change;
 use listing::Listing;
@@ -80,13 +81,9 @@ pub(crate) fn run(words: &[&str]) -> anyhow::Result<bool> {
         return Ok(true);
     }
     let depth = options.depth();
-    let since = options.since.as_deref().unwrap_or("main");
     let change = (depth == Depth::Quick)
-        .then(|| Change::read(since, &packages))
+        .then(|| read_change(&options, &packages))
         .transpose()?;
-    if let Some(change) = &change {
-        eprintln!("since {since}, {}", change.chosen());
-    }
     let mut listing = Listing::new(&packages);
     let mut list = |row: &Row, packages: &[String]| listing.tests(row, packages);
     let steps = Planner::new(&options, change.as_ref(), &mut list).plan(given_image())?;
@@ -116,6 +113,19 @@ pub(crate) fn run(words: &[&str]) -> anyhow::Result<bool> {
     }
     say(&closing_line(&done));
     Ok(done.iter().all(|(_, outcome)| outcome.failed == 0))
+}
+
+/// Fails if nothing differs: the change then lies before the base, and a run of no tests would pass it.
+fn read_change(options: &Options, packages: &[Package]) -> anyhow::Result<Change> {
+    let since = options.since.as_deref();
+    let since = since.unwrap_or_else(|| change::default_base());
+    let change = Change::read(since, packages)?;
+    anyhow::ensure!(
+        !change.is_empty(),
+        "no file differs from `{since}`, so there is nothing to test: name an earlier commit, as in `--since HEAD~1`"
+    );
+    eprintln!("since {since}, {}", change.chosen());
+    Ok(change)
 }
 
 /// The name and the outcome of each step that was begun.

@@ -4,7 +4,7 @@
 
 use super::aliases;
 use super::catalogue::{self, RUST};
-use super::row::{Depth, Row};
+use super::row::{Depth, Kind, Row};
 use anyhow::Context as _;
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ impl Filter {
             rest.inspect(|rest| text = rest).is_some()
         };
         let suite = catalogue::suites().find(|row| take(row.name));
-        let may_name_crate = suite.is_none_or(|row| row.kind == super::row::Kind::Rust);
+        let may_name_crate = suite.is_none_or(|row| row.kind == Kind::Rust);
         let package = packages.iter().find(|name| may_name_crate && take(name));
         Self {
             given: given.to_owned(),
@@ -46,6 +46,12 @@ impl Filter {
     /// Whether it can match tests of the row.
     pub(super) fn concerns(&self, row: &Row) -> bool {
         self.suite.map_or(!row.is_repeat, |suite| suite == row.name)
+    }
+
+    /// Whether it can leave out tests of the row. A Rust test that is skipped must not run in the repeat either.
+    pub(super) fn skips_in(&self, row: &Row) -> bool {
+        let is_of_rust = self.suite.is_none_or(|suite| suite == RUST) && !self.is_whole();
+        self.concerns(row) || (is_of_rust && row.kind == Kind::Rust)
     }
 
     /// Whether it is the name of a suite and no more.

@@ -70,6 +70,9 @@ impl<'a> Planner<'a> {
             "these options leave no test at the depth {}: `cargo xtask test --suites` shows each suite's depth and labels",
             options.depth().name()
         );
+        if options.filters.is_empty() && self.change.is_none() {
+            require_each_label(&steps, options)?;
+        }
         for step in steps
             .iter_mut()
             .filter(|step| step.row.needs.contains(&Need::Cluster))
@@ -101,11 +104,9 @@ impl<'a> Planner<'a> {
 
     fn choose(&mut self, row: &'static Row) -> anyhow::Result<Option<Step>> {
         let options = self.options;
-        let concerning = |filters: &'a [Filter]| -> Vec<&'a Filter> {
-            filters.iter().filter(|it| it.concerns(row)).collect()
-        };
-        let mut filters = concerning(&options.filters);
-        let skips = concerning(&options.skips);
+        let filters = options.filters.iter();
+        let mut filters: Vec<_> = filters.filter(|it| it.concerns(row)).collect();
+        let skips: Vec<_> = options.skips.iter().filter(|it| it.skips_in(row)).collect();
         let is_out = skips.iter().any(|it| it.is_whole())
             || (filters.is_empty() && !options.filters.is_empty());
         let Some(extent) = self.admits(row).filter(|_| !is_out) else {
@@ -218,6 +219,17 @@ impl<'a> Planner<'a> {
 enum Extent {
     Whole,
     Sample,
+}
+
+fn require_each_label(steps: &[Step], options: &Options) -> anyhow::Result<()> {
+    let chosen: BTreeSet<_> = steps.iter().flat_map(|step| step.row.labels()).collect();
+    if let Some(label) = options.labels.iter().find(|it| !chosen.contains(*it)) {
+        anyhow::bail!(
+            "the label {label} has no test at the depth {}: `cargo xtask test --suites` shows each suite's depth and labels",
+            options.depth().name()
+        );
+    }
+    Ok(())
 }
 
 /// How many of the filter's runs of three bytes the name has.

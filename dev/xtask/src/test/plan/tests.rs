@@ -124,6 +124,20 @@ fn a_filter_that_matches_nothing_is_an_error_even_beside_one_that_matches() {
 }
 
 #[test]
+fn a_label_that_the_depth_leaves_empty_is_an_error_even_beside_another() {
+    assert!(error(&["--label=faults", "--label=soak"]).contains("the label soak has no test"));
+}
+
+#[test]
+fn a_skipped_rust_test_does_not_run_again_with_all_its_cases() {
+    for skip in ["--skip=hangs_up", "--skip=rmq-net::"] {
+        let mut chosen = names(&["--label=rust", skip]);
+        chosen.retain(|name| name.starts_with("rust-thorough::"));
+        assert_eq!(chosen, ["rust-thorough::rmq-types::names::a_dot"]);
+    }
+}
+
+#[test]
 fn ci_begins_with_the_lints_and_runs_samples_whose_tests_may_not_skip_themselves() {
     let steps = plan(&["--depth=ci"]).unwrap();
     assert_eq!(steps[0].row.name, "clippy");

@@ -4,6 +4,7 @@
 //! and only the `rocketmq up` process is this fixture's child: the roles are its children.
 
 mod builder;
+pub(crate) mod logs;
 pub mod manifest;
 
 pub use builder::Builder;
@@ -106,7 +107,7 @@ impl Cluster {
     /// Kills the first broker, and then once for each of `again` what is started in its place, so
     /// long after it took its folder; then waits until one is ready.
     pub(crate) fn kill_broker(&mut self, again: &[Duration]) -> anyhow::Result<()> {
-        let lock = self.broker_data_dir().join("process.lock");
+        let folder = self.broker_data_dir();
         let mut killed = Vec::new();
         let mut victim = self.broker_pid;
         let mut rest = again.iter();
@@ -117,8 +118,7 @@ impl Cluster {
                 break;
             };
             until_every(QUICKLY, RESTART, "the broker's next process", || {
-                let owner = std::fs::read_to_string(&lock).unwrap_or_default();
-                victim = owner.trim().parse().unwrap_or(victim);
+                victim = owner_of(&folder).unwrap_or(victim);
                 Ok(!killed.contains(&victim))
             })?;
             std::thread::park_timeout(*delay);
@@ -184,7 +184,29 @@ impl Cluster {
     pub(crate) fn broker_data_dir(&self) -> PathBuf {
         let brokers = self.report.brokers.first();
         let name = brokers.map_or("", |broker| &broker.name);
+        self.data_of(name)
+    }
+
+    /// Folder of a server's data.
+    pub(crate) fn data_of(&self, name: &str) -> PathBuf {
         self.data_dir().join(name).join("data")
+    }
+
+    /// The process that runs this server now, and not one of an earlier start.
+    pub(crate) fn pid_of(&self, name: &str) -> anyhow::Result<u32> {
+        owner_of(&self.data_of(name))
+    }
+
+    /// Signals that process, and returns it.
+    pub(crate) fn signal(&self, name: &str, which: Signal) -> anyhow::Result<u32> {
+        let pid = self.pid_of(name)?;
+        signal(pid, which).with_context(|| format!("the process of {name}"))?;
+        Ok(pid)
+    }
+
+    /// Fails if a server has panicked in any of its starts.
+    pub(crate) fn refuse_panics(&self) -> anyhow::Result<()> {
+        logs::refuse_panics(&self.data_dir())
     }
 
     /// Leaves the data when this value goes.
@@ -217,6 +239,15 @@ impl Cluster {
     pub fn log_tail(&self) -> String {
         self.up.log_tail()
     }
+}
+
+/// The process that has a server's data folder now.
+pub(crate) fn owner_of(data: &Path) -> anyhow::Result<u32> {
+    let path = data.join("process.lock");
+    let text = std::fs::read_to_string(&path)
+        .with_context(|| format!("{} cannot be read", path.display()))?;
+    let pid = text.trim().parse();
+    pid.with_context(|| format!("{} has no pid", path.display()))
 }
 
 pub(crate) fn signal(process: u32, signal: Signal) -> anyhow::Result<()> {

@@ -4,7 +4,7 @@
 //! command. A test that fails keeps its folder.
 
 use crate::bucket::{ACCESS_KEY, Bucket, SECRET_KEY, Store};
-use crate::cluster::{Cluster, manifest, program};
+use crate::cluster::{Cluster, logs, manifest, program};
 use crate::poll::until;
 use crate::requests::now;
 use crate::suite::fixtures::group::Group;
@@ -132,15 +132,15 @@ pub(super) fn refuse_keys(text: &str) -> anyhow::Result<()> {
     }
 }
 
-/// The files and folders below `folder` whose names end in `.log`. Folders with the names in `skipped` are not read.
-pub(in crate::suite) fn find_logs(folder: &Path, skipped: &[&str]) -> anyhow::Result<Vec<PathBuf>> {
+/// The objects of a bucket's folder whose names end in `.log`. A store may keep each as a folder.
+pub(super) fn log_objects(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if path.extension().is_some_and(|it| it == "log") {
             found.push(path);
-        } else if path.is_dir() && !skipped.iter().any(|name| path.ends_with(name)) {
-            found.extend(find_logs(&path, skipped)?);
+        } else if path.is_dir() {
+            found.extend(log_objects(&path)?);
         }
     }
     found.sort();
@@ -148,13 +148,9 @@ pub(in crate::suite) fn find_logs(folder: &Path, skipped: &[&str]) -> anyhow::Re
 }
 
 pub(in crate::suite) fn check_logs(root: &Path) -> anyhow::Result<()> {
-    for log in find_logs(root, &["store", "data"])? {
+    for log in logs::below(root)? {
         let text = String::from_utf8_lossy(&fs::read(&log)?).into_owned();
         refuse_keys(&text).with_context(|| log.display().to_string())?;
-        // `up` restarts a process that panicked, so nothing else would show it.
-        if let Some(line) = text.lines().find(|line| line.contains("panicked at")) {
-            anyhow::bail!("{}: {line}", log.display());
-        }
     }
-    Ok(())
+    logs::refuse_panics(root)
 }

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** each problem is named by its cause, and none stops a send or passes as a good restore.
 
-use super::lab::{Lab, find_logs, json_lines, refuse_keys};
+use super::lab::{Lab, json_lines, log_objects, refuse_keys};
 use super::lone::Lone;
 use super::restores;
 use crate::bucket::{self, Fault, SECRET_KEY};
@@ -74,7 +74,7 @@ pub(super) fn damaged(lab: &Lab) -> anyhow::Result<String> {
     let step = || {
         source.group.fill(&shared, 200)?;
         source.group.flush_archive()?;
-        let objects = find_logs(&lab.bucket.files(), &[])?;
+        let objects = log_objects(&lab.bucket.files())?;
         anyhow::Ok((objects, source.group.messages(TOPIC)?))
     };
     let [(early, first), (middle, second), (_, all)] = [step()?, step()?, step()?];

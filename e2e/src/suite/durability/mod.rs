@@ -6,7 +6,6 @@
 mod campaign;
 pub(super) mod controllers;
 pub(super) mod earlier;
-pub(super) mod launcher;
 pub mod quorum;
 mod relay;
 pub mod rig;
@@ -27,8 +26,7 @@ pub use campaign::{CampaignOptions, run_campaign};
 pub use earlier::{
     baseline_binary, delivery_baseline_binary, health_baseline_binary, quota_baseline_binary,
 };
-pub use launcher::build_preload;
-pub use stall::hang_volume;
+pub use stall::{build_preload, hang_volume};
 
 type Play = fn() -> anyhow::Result<String>;
 

@@ -3,7 +3,7 @@
 //! **Invariant:** it accepts connections whether or not the process behind it runs, and it closes
 //! them cleanly: both ends read an end of file, never a reset.
 
-use super::launcher::BEHIND_RELAY;
+use crate::suite::fixtures::launcher::BEHIND_RELAY;
 use anyhow::Context as _;
 use std::net::SocketAddr;
 use std::time::Duration;

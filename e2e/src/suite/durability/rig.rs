@@ -3,12 +3,13 @@
 //! **Invariant:** a process that a test stopped stays down until the test starts it. A test that fails
 //! keeps its folder, with the logs and with `steps.log`, which says what was done when.
 
-use super::launcher::Launcher;
 use super::relay::Relay;
+use super::stall::build_preload;
 use super::volume;
-use crate::cluster::{self, Cluster, manifest};
+use crate::cluster::{self, Cluster, logs, manifest};
 use crate::poll::{until_done, until_every};
 use crate::suite::fixtures::group::Group;
+use crate::suite::fixtures::launcher::Launcher;
 use crate::suite::fixtures::load::{Pace, Shared, send};
 use crate::suite::fixtures::run::Run;
 use anyhow::Context as _;
@@ -170,7 +171,7 @@ impl Rig {
             let verdict = self.run.verdict()?;
             self.compare_logs()?;
             let figures = ending(&self, played)?;
-            self.look_for_panics()?;
+            self.group().cluster.refuse_panics()?;
             Ok(format!("{figures}; {verdict}"))
         });
         // Quicker than a clean stop, ends frozen processes, and leaves the folders as they are.
@@ -452,30 +453,13 @@ impl Rig {
         })
     }
 
-    /// `up` restarts a process that panicked, so nothing else would show it.
-    fn look_for_panics(&self) -> anyhow::Result<()> {
-        for name in self.everybody() {
-            if let Some(line) = self.find_in_log(&name, "panicked at")? {
-                anyhow::bail!("{name}: {line}");
-            }
-        }
-        Ok(())
-    }
-
     /// A line with these words that the process has logged in any of its starts.
     pub(in crate::suite) fn find_in_log(
         &self,
         name: &str,
         words: &str,
     ) -> anyhow::Result<Option<String>> {
-        for log in fs::read_dir(self.data(name).with_file_name("log"))? {
-            let text = fs::read(log?.path())?;
-            let text = String::from_utf8_lossy(&text);
-            if let Some(line) = text.lines().find(|line| line.contains(words)) {
-                return Ok(Some(line.to_owned()));
-            }
-        }
-        Ok(None)
+        logs::find(&self.data(name).with_file_name("log"), words)
     }
 }
 
@@ -495,7 +479,7 @@ fn up(
     let launcher = Launcher::new(root.path(), binary)?;
     let mut command = Command::new(launcher.path());
     if preload == Preload::Stalls {
-        command.env("LD_PRELOAD", launcher.build_preload()?);
+        command.env("LD_PRELOAD", build_preload(launcher.folder())?);
     }
     let cluster = Cluster::builder(manifest)
         .command(command)

@@ -129,9 +129,9 @@ impl Faults<'_> {
                 return until_done(SWITCHOVER, "a switchover", || site.admin(&line)).map(drop);
             }
             Fault::Freeze(_) => {
-                server.signal(Signal::STOP)?;
+                site.cluster.signal(&server.name, Signal::STOP)?;
                 self.pause_between(1, 15);
-                server.signal(Signal::CONT)?;
+                site.cluster.signal(&server.name, Signal::CONT)?;
                 return site.await_whole().map(drop);
             }
             Fault::Stop(_) => Signal::TERM,

@@ -24,8 +24,8 @@ mod traffic;
 mod usage;
 
 use super::durability::earlier::{self, Profile, RELEASE_0_4};
-use super::durability::launcher::compile_library;
 use super::fixtures::chance::{self, Chance};
+use super::fixtures::launcher::compile_library;
 use crate::cluster::{program, project_root};
 use anyhow::Context as _;
 use faults::Faults;
@@ -213,7 +213,7 @@ fn load(site: &Site, options: &LongOptions, out: &Path) -> anyhow::Result<Findin
             }
             faults::kill_each(site)?;
             let delivered = traffic.finish()?;
-            site.look_for_panics()?;
+            site.cluster.refuse_panics()?;
             let figures = format!(
                 "{delivered}; {} faults, {connections} short connections",
                 injected.count

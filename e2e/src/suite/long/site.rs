@@ -5,18 +5,18 @@
 
 use super::streams::Stream;
 use crate::access::password_of;
-use crate::cluster::{self, Cluster, manifest, program};
+use crate::cluster::{Cluster, manifest, program};
 use crate::poll::until_every;
 use crate::process::output;
 use crate::suite::archive::retention::aging::log_files;
-use crate::suite::durability::launcher::Launcher;
 use crate::suite::fixtures::group::Role;
 use crate::suite::fixtures::jobs::Library;
+use crate::suite::fixtures::launcher::Launcher;
 use anyhow::Context as _;
 use rustix::process::Signal;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -34,19 +34,6 @@ pub(super) struct Server {
     pub(super) role: Option<Role>,
     pub(super) address: String,
     pub(super) data: PathBuf,
-}
-
-impl Server {
-    /// The process that has the server's folder now.
-    pub(super) fn pid(&self) -> anyhow::Result<u32> {
-        let text = fs::read_to_string(self.data.join("process.lock"))?;
-        Ok(text.trim().parse()?)
-    }
-
-    pub(super) fn signal(&self, signal: Signal) -> anyhow::Result<()> {
-        let signalled = self.pid().and_then(|pid| cluster::signal(pid, signal));
-        signalled.with_context(|| format!("the process of {}", self.name))
-    }
 }
 
 /// What `rocketmq admin status` reports.
@@ -201,7 +188,7 @@ impl Site {
     ) -> anyhow::Result<()> {
         let name = &server.name;
         self.launcher.hold(name)?;
-        server.signal(signal)?;
+        self.cluster.signal(name, signal)?;
         crate::until(HEALING, &format!("the end of {name}"), || {
             Ok(self.launcher.is_waiting(name))
         })?;
@@ -229,20 +216,6 @@ impl Site {
         }
         Ok(())
     }
-
-    /// `up` restarts a process that panicked, so nothing else would show it.
-    pub(super) fn look_for_panics(&self) -> anyhow::Result<()> {
-        for server in &self.servers {
-            for log in fs::read_dir(server.data.with_file_name("log"))? {
-                let bytes = fs::read(log?.path())?;
-                let text = String::from_utf8_lossy(&bytes);
-                if let Some(line) = text.lines().find(|line| line.contains("panicked at")) {
-                    anyhow::bail!("{}: {line}", server.name);
-                }
-            }
-        }
-        Ok(())
-    }
 }
 
 /// Reports progress, with the time that the servers' logs use.
@@ -255,7 +228,7 @@ fn servers(cluster: &Cluster) -> Vec<Server> {
         name: name.to_owned(),
         role,
         address: address.to_owned(),
-        data: cluster.data_dir().join(name).join("data"),
+        data: cluster.data_of(name),
     };
     let report = cluster.report();
     let mut all = Vec::new();

@@ -31,7 +31,7 @@ pub(super) fn record(
     while clock.pause(schedule.between_samples()) {
         let time = clock.elapsed();
         for (server, series) in site.servers.iter().zip(&mut all) {
-            series.samples.extend(sample(server, time));
+            series.samples.extend(sample(site, server, time));
         }
         if time >= next_write {
             next_write = time + BETWEEN_WRITES;
@@ -42,8 +42,8 @@ pub(super) fn record(
     Ok(all)
 }
 
-fn sample(server: &Server, time: Duration) -> Option<Sample> {
-    let pid = server.pid().ok()?;
+fn sample(site: &Site, server: &Server, time: Duration) -> Option<Sample> {
+    let pid = site.cluster.pid_of(&server.name).ok()?;
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let memory = status.lines().find_map(|it| it.strip_prefix("RssAnon:"))?;
     let kibibytes: u64 = memory.trim_end_matches("kB").trim().parse().ok()?;

@@ -6,6 +6,7 @@
 use super::old::{CLUSTER, Network, Server};
 use super::remote::{BALLAST, Remote};
 use crate::access::{APPLICATION, Login, ROOT, broker_keys};
+use crate::cluster::logs;
 use crate::cluster::program;
 use crate::java::Release;
 use crate::poll::{patience, until, until_done, until_every};
@@ -132,7 +133,7 @@ impl Stage {
         let root = folder.path().to_owned();
         let played = Self::start(plan, &root).and_then(|mut stage| {
             let figures = play(&mut stage)?;
-            refuse_panics(stage.ours.folder.path())?;
+            logs::refuse_panics(stage.ours.folder.path())?;
             Ok(figures)
         });
         folder.disable_cleanup(played.is_err());
@@ -387,18 +388,4 @@ fn plain_acl() -> String {
     let rights = "  defaultTopicPerm: PUB|SUB\n  defaultGroupPerm: PUB|SUB\n";
     let administrator = account(ADMINISTRATOR, "  admin: true\n");
     format!("accounts:\n{administrator}{}", account(APPLICATION, rights))
-}
-
-/// Reads the logs in the folder of each server.
-fn refuse_panics(folder: &Path) -> anyhow::Result<()> {
-    for home in fs::read_dir(folder)? {
-        for file in fs::read_dir(home?.path())? {
-            let path = file?.path();
-            if path.extension().is_some_and(|it| it == "log") {
-                let has_panic = fs::read_to_string(&path)?.contains("panicked at");
-                anyhow::ensure!(!has_panic, "a panic in {}", path.display());
-            }
-        }
-    }
-    Ok(())
 }

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** the client is the official one, and neither it nor a server has a changed timer.
 
-use crate::cluster::{Cluster, manifest, program, signal};
+use crate::cluster::{Cluster, manifest, program};
 use crate::poll::{patience, until_done};
 use crate::process::output;
 use crate::suite::fixtures::jobs::{Jobs, Library, UNSIGNED};
@@ -45,8 +45,7 @@ pub(super) fn play() -> anyhow::Result<String> {
     jobs.await_done("worker", BEFORE_KILL / 2)?;
     jobs.await_done("worker", BEFORE_KILL)?;
     // `up` starts it again, without what it knew of the messages.
-    let lock = std::fs::read_to_string(cluster.data_dir().join("proxy-0/data/process.lock"))?;
-    signal(lock.trim().parse()?, Signal::KILL)?;
+    cluster.signal("proxy-0", Signal::KILL)?;
     until_done(LIMIT, "the last message", || {
         let done = &jobs.progress("worker")?.done;
         ensure!(done.last() == sent.last(), "consumed so far: {done:?}");

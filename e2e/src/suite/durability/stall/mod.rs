@@ -8,11 +8,12 @@ use crate::cluster::signal;
 use crate::poll::{patience, until, until_every};
 use crate::suite::fixtures::group::{Broker, Processes as _, Role};
 use crate::suite::fixtures::history::{Ack, Seen};
+use crate::suite::fixtures::launcher::compile_library;
 use anyhow::Context as _;
 use rmq_net::CLIENT_TIMEOUT;
 use rustix::process::Signal;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -117,6 +118,11 @@ impl Order {
         );
         until_every(SOON, LIMIT, &what, || Ok(!path.exists()))
     }
+}
+
+/// Compiles `preload.c` into a folder, and returns the path of the library.
+pub fn build_preload(folder: &Path) -> anyhow::Result<PathBuf> {
+    compile_library(folder, "preload", include_str!("preload.c"))
 }
 
 /// Makes every flush and write of a preloaded server's volume hang, and returns when `time` is over.

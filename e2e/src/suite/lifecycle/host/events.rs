@@ -6,11 +6,10 @@
 use super::super::play::LIMIT;
 use super::manifest::{FILE_BYTES, PADDING};
 use super::site::Site;
-use crate::cluster::signal;
+use crate::cluster::{logs, owner_of, signal};
 use crate::poll::{until, until_done, until_every};
 use crate::report::BrokerReport;
 use crate::requests::{self, send_header};
-use crate::suite::archive::lab::find_logs;
 use crate::suite::archive::retention::aging::{backdate, log_files, log_start};
 use crate::suite::fixtures::delivery::DELETION;
 use anyhow::Context as _;
@@ -51,7 +50,7 @@ impl Site {
 
     /// Whether a member has warned that it keeps its log until a removed archive is given up.
     pub(super) fn holds_log(&self) -> anyhow::Result<bool> {
-        for log in find_logs(self.folder(), &["data"])? {
+        for log in logs::below(self.folder())? {
             if String::from_utf8_lossy(&fs::read(log)?).contains("so the log is kept") {
                 return Ok(true);
             }
@@ -173,12 +172,11 @@ impl Site {
             .iter()
             .filter(|it| masters.contains(&it.address))
         {
-            let lock = self.volume(member).join("process.lock");
-            let owner = || fs::read_to_string(&lock).ok()?.trim().parse::<u32>().ok();
-            let killed = owner().context("the lock file names no process")?;
+            let owner = || owner_of(&self.volume(member));
+            let killed = owner()?;
             signal(killed, Signal::KILL)?;
             until(LIMIT, "the member's next process", || match owner() {
-                Some(pid) if pid != killed => {
+                Ok(pid) if pid != killed => {
                     Ok(self.said(&[&format!("is ready (pid {pid},")])?.is_some())
                 }
                 _ => Ok(false),
@@ -188,8 +186,8 @@ impl Site {
     }
 
     pub(super) fn kill_controller(&self) -> anyhow::Result<()> {
-        let owner = fs::read_to_string(self.folder().join("controller-0/data/process.lock"))?;
-        signal(owner.trim().parse()?, Signal::KILL)
+        let owner = owner_of(&self.folder().join("controller-0/data"))?;
+        signal(owner, Signal::KILL)
     }
 
     /// Every request to the bucket fails, until each group has taken a send and reports the failure.

@@ -11,9 +11,6 @@ use super::tools;
 use anyhow::Context as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use testcontainers::core::{CgroupnsMode, Mount};
-use testcontainers::runners::SyncRunner as _;
-use testcontainers::{Container, GenericImage, ImageExt as _};
 
 const WORKERS: usize = 2;
 const START: Duration = Duration::from_mins(10);
@@ -29,8 +26,6 @@ pub(super) struct OwnCluster {
     name: String,
     image: String,
     keep: bool,
-    /// Those that this run started.
-    containers: Vec<Container<GenericImage>>,
 }
 
 impl OwnCluster {
@@ -42,11 +37,10 @@ impl OwnCluster {
         } else {
             format!("rmq-e2e-{}", std::process::id())
         };
-        let mut cluster = Self {
+        let cluster = Self {
             name,
             image: image.to_owned(),
             keep,
-            containers: Vec::new(),
         };
         if keep && cluster.runs()? {
             progress.say("the cluster of an earlier run is still there");
@@ -56,8 +50,8 @@ impl OwnCluster {
         cluster.remove()?;
         cluster.make_network()?;
         for number in 0..=WORKERS {
-            let container = cluster.start_node(number)?;
-            cluster.containers.push(container);
+            let started = cluster.start_node(number);
+            started.with_context(|| format!("cannot start node {}", cluster.node(number)))?;
         }
         // Everything waits for the API server: twice a worker's part of busy cores.
         docker(&["update", "--cpu-shares", "2048", &cluster.node(0)])?;
@@ -147,46 +141,37 @@ impl OwnCluster {
         docker(&all)
     }
 
-    fn start_node(&self, number: usize) -> anyhow::Result<Container<GenericImage>> {
+    fn start_node(&self, number: usize) -> anyhow::Result<()> {
         let name = self.node(number);
         let role = if number == 0 {
             "control-plane"
         } else {
             "worker"
         };
-        let (repository, tag) = self
-            .image
-            .rsplit_once(':')
-            .context("the node image needs a tag: NAME:TAG")?;
-        let mut request = GenericImage::new(repository, tag)
-            .with_entrypoint("/bin/sh")
-            .with_cmd(["/kind/node-start"])
-            .with_container_name(&name)
-            .with_hostname(&name)
-            .with_network(&self.name)
-            .with_label(LABEL, self.label())
-            .with_privileged(true)
-            .with_cgroupns_mode(CgroupnsMode::Private)
-            .with_mount(Mount::tmpfs_mount("/run"))
-            .with_mount(Mount::tmpfs_mount("/tmp"))
-            // Without a name, so it goes with the container: containerd cannot work on an overlay.
-            .with_mount(Mount::volume_mount("", "/var"))
-            .with_env_var("CLUSTER_ROLE", role)
-            .with_env_var("CLUSTER_IP_FAMILY", if is_ipv6() { "ipv6" } else { "ipv4" })
-            .with_env_var("CLUSTER_SERVER", self.node(0));
-        for file in tools::workspace()
-            .join("e2e/kubernetes-node/start")
-            .read_dir()?
-        {
-            let file = file?;
-            let inside = format!("/kind/{}", file.file_name().display());
-            request = request.with_copy_to(inside, file.path());
+        let family = if is_ipv6() { "ipv6" } else { "ipv4" };
+        let label = format!("{LABEL}={}", self.label());
+        let variables = [
+            format!("CLUSTER_ROLE={role}"),
+            format!("CLUSTER_IP_FAMILY={family}"),
+            format!("CLUSTER_SERVER={}", self.node(0)),
+        ];
+        let mut create = vec!["create", "--name", &name, "--hostname", &name];
+        create.extend(["--network", &self.name, "--label", &label]);
+        create.extend(["--privileged", "--cgroupns", "private"]);
+        create.extend(["--mount", "type=tmpfs,target=/run"]);
+        create.extend(["--mount", "type=tmpfs,target=/tmp"]);
+        // The volume has no name, so it goes with the container. Containerd cannot work on an overlay.
+        create.extend(["--mount", "type=volume,target=/var"]);
+        create.extend(variables.iter().flat_map(|it| ["--env", it]));
+        create.extend(["--entrypoint", "/bin/sh", &self.image, "/kind/node-start"]);
+        docker(&create)?;
+        let folder = tools::workspace().join("e2e/kubernetes-node");
+        // With the dot, Docker copies the folder's files and not the folder.
+        for source in ["start/.", "image/Corefile"] {
+            let source = format!("{}/{source}", folder.display());
+            docker(&["cp", &source, &format!("{name}:/kind/")])?;
         }
-        let names = tools::workspace().join("e2e/kubernetes-node/image/Corefile");
-        request
-            .with_copy_to("/kind/Corefile", names)
-            .start()
-            .with_context(|| format!("cannot start node {name}"))
+        docker(&["start", &name]).map(drop)
     }
 
     fn await_node(&self, number: usize) -> anyhow::Result<()> {
@@ -221,13 +206,9 @@ impl OwnCluster {
 
 impl Drop for OwnCluster {
     fn drop(&mut self) {
-        let containers = std::mem::take(&mut self.containers);
-        if self.keep {
-            std::mem::forget(containers);
-            return;
-        }
-        drop(containers);
-        if let Err(error) = self.remove() {
+        if !self.keep
+            && let Err(error) = self.remove()
+        {
             eprintln!("{error:#}");
         }
     }

@@ -179,8 +179,10 @@ rows:
       given: [SEND_MESSAGE/second, UPDATE_AND_CREATE_SUBSCRIPTIONGROUP]
       header: {consumerGroup: $group, topic: $topic, queueId: 1, maxMsgNums: 1, invisibleTime: 3600000, pollTime: 0, bornTime: 9000000000000,
         initMode: 0, expType: TAG, exp: tag, order: false}
-      effect: POP_MESSAGE
+      effect: POP_MESSAGE/waiting
       volatile: [reviveQid]
+    # Java locks the queue while it commits the previous pop. A pop that cannot wait then finds nothing.
+    waiting: {header: {pollTime: 3000, bornTime: 0}, effect: null, changes: true}
     ordered: {header: {order: true, attemptId: $other}, effect: null, changes: true}
     empty: {given: [UPDATE_AND_CREATE_TOPIC, UPDATE_AND_CREATE_SUBSCRIPTIONGROUP], effect: null}
     too many: {header: {maxMsgNums: 33}}

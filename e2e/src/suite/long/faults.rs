@@ -1,7 +1,7 @@
 //! The rolling upgrade and the random faults of a run.
 //!
-//! **Invariant:** one fault at a time, and the cluster must heal from each without a command. A seed repeats the faults
-//! and their order, not the timing of the processes.
+//! **Invariant:** one fault at a time, and the cluster must heal from each without a command. No server restarts unless
+//! a fault ends it. A seed repeats the faults and their order, not the timing of the processes.
 
 use super::schedule::{Clock, Schedule};
 use super::site::{Server, Site, note};
@@ -10,6 +10,7 @@ use crate::suite::fixtures::chance::Chance;
 use crate::suite::fixtures::group::Role;
 use anyhow::Context as _;
 use rustix::process::Signal;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -48,6 +49,29 @@ const WITH_RESTART: &[Fault] = &[
     Fault::LostVolume,
 ];
 
+/// The process id of each server, by its name.
+#[derive(Debug)]
+struct Processes(BTreeMap<String, u32>);
+
+impl Processes {
+    fn read(site: &Site) -> anyhow::Result<Self> {
+        let mut pids = BTreeMap::new();
+        for Server { name, .. } in &site.servers {
+            pids.insert(name.clone(), site.cluster.pid_of(name)?);
+        }
+        Ok(Self(pids))
+    }
+
+    /// `up` restarts a server that crashes, so nothing else would show the crash.
+    fn refuse_restarts_since(&self, earlier: &Self, victim: Option<&str>) -> anyhow::Result<()> {
+        for (name, pid) in &self.0 {
+            let is_explained = earlier.0.get(name) == Some(pid) || victim == Some(name);
+            anyhow::ensure!(is_explained, "{name} ended by itself: see its log");
+        }
+        Ok(())
+    }
+}
+
 pub(super) struct Faults<'a> {
     pub(super) site: &'a Site,
     pub(super) clock: &'a Clock,
@@ -76,17 +100,21 @@ impl Faults<'_> {
             self.roll(binary).context("the rolling upgrade")?;
             injected.undisturbed_since = self.clock.elapsed();
         }
+        let mut processes = Processes::read(self.site)?;
         while self.pause_between(10, 40) {
             let mut faults = WITHOUT_RESTART.to_vec();
             if self.clock.elapsed() < schedule.end_of_restarts() {
                 faults.extend(WITH_RESTART);
             }
             let fault = self.chance.pick(&faults);
-            self.inject(fault).with_context(|| format!("{fault:?}"))?;
+            let victim = self.inject(fault).with_context(|| format!("{fault:?}"))?;
             injected.count += 1;
-            if WITH_RESTART.contains(&fault) {
+            let restarted = WITH_RESTART.contains(&fault).then_some(victim.as_str());
+            if restarted.is_some() {
                 injected.undisturbed_since = self.clock.elapsed();
             }
+            let earlier = std::mem::replace(&mut processes, Processes::read(self.site)?);
+            processes.refuse_restarts_since(&earlier, restarted)?;
         }
         Ok(injected)
     }
@@ -106,7 +134,8 @@ impl Faults<'_> {
         Ok(())
     }
 
-    fn inject(&mut self, fault: Fault) -> anyhow::Result<()> {
+    /// Returns the name of the victim.
+    fn inject(&mut self, fault: Fault) -> anyhow::Result<String> {
         let site = self.site;
         let groups = site.await_whole()?;
         let group = &groups[self.chance.index(groups.len())];
@@ -123,9 +152,15 @@ impl Faults<'_> {
         let candidates: Vec<&Server> = site.servers.iter().filter(fits).collect();
         let server = self.chance.pick(&candidates);
         note(&format!("{fault:?}: {}", server.name));
+        self.strike(fault, server, &group.broker)?;
+        Ok(server.name.clone())
+    }
+
+    fn strike(&mut self, fault: Fault, server: &Server, group: &str) -> anyhow::Result<()> {
+        let site = self.site;
         let signal = match fault {
             Fault::Switchover => {
-                let line = format!("switchover --broker-group {}", group.broker);
+                let line = format!("switchover --broker-group {group}");
                 return until_done(SWITCHOVER, "a switchover", || site.admin(&line)).map(drop);
             }
             Fault::Freeze(_) => {
@@ -154,4 +189,20 @@ pub(super) fn kill_each(site: &Site) -> anyhow::Result<()> {
         site.restart(server, Signal::KILL, || Ok(()))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_victim_of_a_fault_may_have_a_new_process() {
+        let with = |pid| Processes([("a".to_owned(), 1), ("b".to_owned(), pid)].into());
+        assert!(with(2).refuse_restarts_since(&with(2), None).is_ok());
+        assert!(with(3).refuse_restarts_since(&with(2), Some("b")).is_ok());
+        for victim in [None, Some("a")] {
+            let error = with(3).refuse_restarts_since(&with(2), victim).unwrap_err();
+            assert_eq!(error.to_string(), "b ended by itself: see its log");
+        }
+    }
 }

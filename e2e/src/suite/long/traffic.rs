@@ -129,15 +129,29 @@ impl<'a> Traffic<'a> {
             losses.retain(|loss| !loss.topic().starts_with("%DLQ%"));
             judge([], &BTreeSet::new(), &losses)?;
         }
+        self.check_load()?;
+        Ok(format!("{}; {tally}", self.progress()))
+    }
+
+    /// The promise holds for want of messages if the faults, or a flaw, have kept the clients from working.
+    fn check_load(&self) -> anyhow::Result<()> {
+        let planned = self.round * (ROUND.as_secs() * SENDS_PER_SECOND) as usize;
         for flow in self.flows.iter().filter(|it| it.stream.kind != Kind::Visit) {
             anyhow::ensure!(
-                flow.failed < flow.acknowledged,
-                "most sends to {} failed, the last with {}",
+                flow.failed < flow.acknowledged && flow.acknowledged > planned / 2,
+                "only {} of {planned} sends to {} were acknowledged; the last error: {}",
+                flow.acknowledged,
                 flow.stream.topic,
                 flow.last_error
             );
         }
-        Ok(format!("{}; {tally}", self.progress()))
+        anyhow::ensure!(
+            self.visits >= self.round.saturating_sub(VISIT_ROUNDS + 1) / 2,
+            "only {} topics and groups came and went in {} minutes",
+            self.visits,
+            self.round
+        );
+        Ok(())
     }
 
     fn progress(&self) -> String {

@@ -93,12 +93,16 @@ pub enum BenchCommand {
     Scale(ScaleArgs),
     /// Run the floor broker, a baseline that does the minimum work to serve a send, pull or route
     /// query
+    ///
+    /// It runs alone, or as the master of a broker group: start each replica with --follow, and then
+    /// the master with --replica. It is also the NameServer, and every topic exists. It keeps only
+    /// the newest messages, and none after it ends.
     Floor(FloorArgs),
     /// Run one workload against two servers alternately and compare the results
     ///
-    /// Each run against the measured server is compared with the reference runs before and after
-    /// it. The output shows medians and the ratio of the measured server to the reference. CPU time
-    /// is measured if the server runs on this host.
+    /// Each round has one run against each server, and the order alternates. The output shows medians,
+    /// and the ratio of the measured server to the reference within a round. CPU time is measured if
+    /// the server runs on this host.
     Compare(CompareArgs),
 }
 
@@ -387,9 +391,15 @@ pub struct FloorArgs {
     /// Size of the file or memory buffer in bytes
     #[arg(long, default_value_t = 256 * 1024 * 1024, value_parser = bytes)]
     pub area: usize,
-    /// Body size of the messages returned to pulls, in bytes
+    /// Body size in bytes of the prepared messages that are returned to pulls that do not wait
     #[arg(short, long, default_value_t = 1024, value_parser = bytes)]
     pub size: usize,
+    /// Address of a replica; repeat it for each. A send then also waits for one replica
+    #[arg(long = "replica", value_name = "ADDR")]
+    pub replicas: Vec<String>,
+    /// Run as a replica, which stores and acknowledges what a master sends
+    #[arg(long, conflicts_with = "replicas")]
+    pub follow: bool,
     /// Exit when standard input closes (used by `compare`)
     #[arg(long, hide = true)]
     pub until_stdin_ends: bool,

@@ -1,9 +1,9 @@
-//! Two servers under the same load, in turn: R O R O … R, and the ratios of neighbours.
+//! `bench compare`: two servers take turns under the same load.
 //!
-//! Invariant: a figure is only set against runs of the reference just before and just after it;
-//! where these two differ too much the computer was disturbed, and the pair does not count.
+//! Invariant: a run is only set against the reference's run of the same round. If that differs too much from the
+//! reference's previous run, the host was disturbed, and the round does not count.
 
-pub(crate) mod figures;
+mod figures;
 mod side;
 
 use std::io::{Write, stdout};
@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::child::Server;
 use crate::control::resolve;
 use crate::report::{Report, new_table, thousands};
-use crate::{CompareArgs, Output, Workload};
+use crate::{CompareArgs, Output, Workload, turns};
 pub use figures::Comparison;
 use figures::{Pair, drift, figures};
 use side::Side;
@@ -71,27 +71,31 @@ fn address(args: &CompareArgs) -> String {
 }
 
 fn measure(args: &CompareArgs, ours: &Side, reference: &Side) -> Result<Outcome> {
-    let run_ours = || ours.measure().context("the measured server");
-    let run_reference = || reference.measure().context("the reference server");
     ours.prepare().context("the measured server")?;
     reference.prepare().context("the reference server")?;
-    // The first runs warm both up and do not count.
-    run_ours()?;
-    let mut before = run_reference()?;
-    let (mut pairs, mut discarded) = (Vec::new(), 0);
+    let play = |number| {
+        let mut reports = turns::round(number, 2, |index| match index {
+            0 => ours.measure().context("the measured server"),
+            _ => reference.measure().context("the reference server"),
+        })?;
+        anyhow::Ok(Pair {
+            ours: reports.remove(0),
+            reference: reports.remove(0),
+        })
+    };
+    // The first round warms both up and does not count.
+    let mut previous = play(0)?.reference;
+    let mut pairs = Vec::new();
+    let mut discarded = 0;
     while pairs.len() < args.rounds && pairs.len() + discarded < args.rounds * ATTEMPTS {
-        let middle = run_ours()?;
-        let after = run_reference()?;
-        if drift(args.workload, &before, &after) * 100.0 > args.drift {
+        let pair = play(1 + pairs.len() + discarded)?;
+        let percent = 100.0 * drift(args.workload, &previous, &pair.reference);
+        previous = pair.reference.clone();
+        if percent > args.drift {
             discarded += 1;
         } else {
-            pairs.push(Pair {
-                before,
-                ours: middle,
-                after: after.clone(),
-            });
+            pairs.push(pair);
         }
-        before = after;
     }
     ensure!(
         !pairs.is_empty(),
@@ -109,7 +113,7 @@ fn measure(args: &CompareArgs, ours: &Side, reference: &Side) -> Result<Outcome>
         clean: runs.iter().all(Report::is_clean),
         figures: figures(args.workload, &pairs),
         runs,
-        reference_runs: pairs.into_iter().map(|pair| pair.after).collect(),
+        reference_runs: pairs.into_iter().map(|pair| pair.reference).collect(),
     })
 }
 
@@ -129,7 +133,14 @@ fn print(outcome: &Outcome, output: Output) -> Result<()> {
         outcome.discarded,
         if outcome.clean { "" } else { ", WITH FAILURES" },
     )?;
-    let mut table = new_table(&["figure", "ours", "reference", "ratio", "min – max"]);
+    let mut table = new_table(&[
+        "figure",
+        "ours",
+        "reference",
+        "ratio",
+        "min – max",
+        "95% interval",
+    ]);
     for row in &outcome.figures {
         let number = |value: f64| {
             if value < 100.0 {
@@ -139,14 +150,16 @@ fn print(outcome: &Outcome, output: Output) -> Result<()> {
             }
         };
         let known = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
-        let ratios = row.ratio_min.zip(row.ratio_max);
+        let span =
+            |low: Option<f64>, high: Option<f64>| Some(format!("{:.2} – {:.2}", low?, high?));
         table.add_row(vec![
             row.figure.to_owned(),
             known(row.ours.map(number)),
             known(row.reference.map(number)),
             row.ratio
                 .map_or_else(String::new, |ratio| format!("{ratio:.2}")),
-            ratios.map_or_else(String::new, |(min, max)| format!("{min:.2} – {max:.2}")),
+            span(row.ratio_min, row.ratio_max).unwrap_or_default(),
+            span(row.ratio_low, row.ratio_high).unwrap_or_default(),
         ]);
     }
     writeln!(out, "{table}")?;

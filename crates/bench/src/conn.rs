@@ -1,4 +1,4 @@
-//! One non-blocking connection of the generator or of the floor broker: buffers and frames.
+//! One non-blocking connection of the generator: buffers and frames.
 //!
 //! Invariant: a read that fills less than it could has emptied the socket (edge-triggered events
 //! come again only for new bytes). It does not know what the frames mean.
@@ -81,7 +81,10 @@ impl Conn {
 }
 
 /// Gives every complete frame of `bytes` to `each`; returns the bytes used up.
-fn frames(bytes: &[u8], mut each: impl FnMut(RawFrame<'_>) -> io::Result<()>) -> io::Result<usize> {
+pub(crate) fn frames(
+    bytes: &[u8],
+    mut each: impl FnMut(RawFrame<'_>) -> io::Result<()>,
+) -> io::Result<usize> {
     let mut at = 0;
     loop {
         let rest = bytes.get(at..).unwrap_or_default();

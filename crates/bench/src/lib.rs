@@ -14,19 +14,20 @@ mod conn;
 mod control;
 mod engine;
 mod floor;
-mod floor_log;
 mod frames;
 mod lag;
 mod load;
 mod pace;
 mod process;
 mod progress;
+pub mod ratio;
 mod reply;
 mod report;
 mod roll;
 mod security;
 mod stalls;
 mod timer;
+pub mod turns;
 
 pub use args::{
     BenchArgs, BenchCommand, CompareArgs, ExpireArgs, FloorArgs, FlushMode, GrpcArgs, GrpcPart,

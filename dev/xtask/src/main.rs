@@ -21,6 +21,9 @@ mod inventory;
 #[path = "../../../e2e/src/lanes.rs"]
 mod lanes;
 mod processor;
+#[path = "../../../crates/bench/src/ratio.rs"]
+#[allow(dead_code, unreachable_pub, reason = "it is public in its own crate")]
+mod ratio;
 mod release;
 #[path = "../../../e2e/benchmarks/src/results.rs"]
 #[allow(dead_code, reason = "only the harness makes results")]

@@ -3,21 +3,21 @@
 //! **Invariant:** every run starts with a backlog that is not in the page cache, and fails unless the kernel
 //! confirms that the broker read the consumed messages from the disk.
 
-use crate::Options;
-use crate::alone::{Alone, Side};
-use crate::cgroup::Container;
+use crate::compare;
+use crate::generator::{Window, bench, fill};
+use crate::options::Options;
 use crate::results::{Figure, Figures, Row};
-use crate::turns::{Priority, Window, bench, bench_at, beside, fill};
+use crate::systems::{Deployment, Setup, System};
 use anyhow::Context as _;
 use rmq_e2e::process::output;
-use rmq_net::ClientSecurity;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
-pub(crate) const NAMES: [&str; 2] = ["catch-up: from disk, no memory limit", LIMITED];
-const LIMITED: &str = "catch-up: from disk, cgroup of 512 MiB";
-const LIMIT_MIB: u64 = 512;
-const SEND_RATE: f64 = 10_000.0;
+pub(crate) const NAME: &str = "catch-up: from disk, no memory limit";
+/// The consumer runs this much longer than the sends, which take a moment to connect.
+const OVERLAP: Duration = Duration::from_millis(200);
+const SEND_RATE: u32 = 10_000;
 const BACKLOG: &str = "--topic=backlog";
 const MESSAGES_PER_MIB: u64 = 1024;
 
@@ -26,86 +26,54 @@ const ALONE: &str = "alone";
 const PACED: &str = "paced consumer";
 const UNPACED: &str = "unpaced consumer";
 
-pub(crate) fn measure(name: &str, options: &Options) -> anyhow::Result<Row> {
-    measure_with(name, options, 6144, Priority::Equal)
-}
-
-/// The same with other defaults for the consumer's backlog and priority.
-pub(crate) fn measure_with(
-    name: &str,
-    options: &Options,
-    mib: u64,
-    priority: Priority,
-) -> anyhow::Result<Row> {
-    let (turns, priority) = (
-        options.turns(),
-        options.neighbour_priority.unwrap_or(priority),
-    );
-    let limit = (name == LIMITED)
-        .then(|| Container::create(LIMIT_MIB, None))
-        .transpose();
-    let limit = limit.context("memory cgroups are not available; this row needs root on Linux")?;
-    // The scrub would read the start of the backlog into the cache, and add to the reads from disk.
-    let keys = [
-        options.keys(),
-        vec![("scrubBytesPerSecond", "0".to_owned())],
-    ]
-    .concat();
-    let mut broker = Alone::start_with(Side::Ours, &keys, ClientSecurity::default())?;
-    fill(
-        &broker.address,
-        BACKLOG,
-        options.backlog_mib.unwrap_or(mib) * MESSAGES_PER_MIB,
-    )?;
-    let series = turns.take(&[ALONE, PACED, UNPACED], |consumer| {
+pub(crate) fn measure(options: &Options) -> anyhow::Result<Vec<Row>> {
+    let setup = Setup {
+        // The scrub would read the start of the backlog into the cache, and add to the reads from disk.
+        has_scrub: false,
+        ..Setup::ONE_BROKER
+    };
+    let mut broker = Deployment::start(System::Ours, &setup, options)?;
+    let messages = options.backlog_mib.unwrap_or(6144) * MESSAGES_PER_MIB;
+    fill(&broker.endpoints.master, BACKLOG, messages)?;
+    let consumers = [ALONE, PACED, UNPACED];
+    let mut row = compare::row(NAME, &consumers, options.rounds(), |index| {
         // The kernel does not evict pages that a running broker has mapped.
-        broker.restart(limit.as_ref(), evict)?;
-        if limit.is_some() {
-            // A container that has run for a while is at its limit, and reclaims a page for each new one.
-            fill(
-                &broker.address,
-                "--topic=recent",
-                LIMIT_MIB * MESSAGES_PER_MIB,
-            )?;
-            rustix::fs::sync();
-        }
-        match consumer {
-            ALONE => send(&broker.address, turns.window),
+        let rocketmq = broker.rocketmq.as_ref().context("no broker")?;
+        rocketmq.restart(&mut broker.servers, evict)?;
+        match consumers[index] {
+            ALONE => send(&broker.endpoints.master, options.window()),
             // A lagging consumer gets at most 8 messages from a pull.
-            PACED => send_beside(&broker, "--max=8 --rate=5000", turns.window, priority),
-            _ => send_beside(&broker, "", turns.window, priority),
+            PACED => send_beside(&broker, "--max=8 --rate=5000", options.window()),
+            _ => send_beside(&broker, "", options.window()),
         }
     })?;
-    let mut row = Row::new(name, series);
-    for (consumer, limit) in [(PACED, 1.5), (UNPACED, 2.0)] {
-        row.compare(consumer, ALONE, &[Figure::P99Micros.goal(limit)]);
-        row.require_pace(consumer, SEND_RATE);
-    }
+    row.rate = Some(SEND_RATE);
+    row.judge(PACED, &[Figure::P99Micros.goal(1.5, ALONE)]);
+    row.judge(UNPACED, &[Figure::P99Micros.goal(2.0, ALONE)]);
     // Sends must not be spared by leaving the consumer behind.
-    if row.value(PACED, Figure::ConsumedPerSecond) < Some(3.6 * SEND_RATE) {
+    if row.value(PACED, Figure::ConsumedPerSecond) < Some(3.6 * f64::from(SEND_RATE)) {
         row.missed.push(format!("the {PACED} fell behind"));
     }
-    Ok(row)
+    Ok(vec![row])
 }
 
 fn send(broker: &str, window: Window) -> anyhow::Result<Figures> {
-    let mut figures = bench(broker, &format!("send --rate={SEND_RATE}"), window)?.figures();
-    // It would charge the consumer's cost to the sends.
-    figures.remove(&Figure::CpuMicrosPerMessage);
-    Ok(figures)
+    Ok(bench(broker, &format!("send --rate={SEND_RATE}"), window)?.figures())
 }
 
-fn send_beside(
-    broker: &Alone<'_>,
-    pace: &str,
-    window: Window,
-    priority: Priority,
-) -> anyhow::Result<Figures> {
-    let (address, before) = (broker.address.as_str(), read_mib(broker.pid())?);
+fn send_beside(broker: &Deployment, pace: &str, window: Window) -> anyhow::Result<Figures> {
+    let address = &broker.endpoints.master;
+    let pid = broker.servers.pid_at(address)?;
+    let before = read_mib(pid)?;
     let pull = format!("pull -c8 --fill=0 --no-create {BACKLOG} {pace}");
-    let consume = |longer| bench_at(priority, address, &pull, longer);
-    let (mut figures, pulled) = beside(window, || send(address, window), consume)?;
-    let read = read_mib(broker.pid())? - before;
+    let longer = Window::without_warmup(window.warmup + window.duration + OVERLAP);
+    let (sent, pulled) = std::thread::scope(|scope| {
+        let consumer = scope.spawn(|| bench(address, &pull, longer));
+        (send(address, window), consumer.join())
+    });
+    let mut figures = sent?;
+    let pulled = pulled.ok().context("the consumer panicked")??;
+    let read = read_mib(pid)? - before;
     let consumed = pulled.messages / MESSAGES_PER_MIB as f64;
     anyhow::ensure!(
         read >= consumed,

@@ -4,17 +4,18 @@
 //! row, and the run goes on.
 
 mod costs;
-pub(crate) mod earlier;
 
-use crate::options::{Options, System};
+use crate::generator::{Window, bench};
+use crate::goals::Goal;
+use crate::host::require_space;
+use crate::options::Options;
 use crate::record::Record;
 use crate::results::Figure::{
     AnonymousMib, CpuMillis, FailedSends, Failures, Kib, MessagesPerSecond, PauseMillis,
     ProbePauseMillis,
 };
 use crate::results::{Figures, Series};
-use crate::row::Goal;
-use crate::turns::{Window, bench, require_space};
+use crate::systems::System;
 use rmq_e2e::JavaTools;
 use rmq_e2e::suite::large::{Cost, Large, Size, Witnesses};
 use std::collections::BTreeMap;
@@ -35,24 +36,23 @@ const RESTART: &str = "a restart";
 const RECONCILE: &str = "a reconcile's requests";
 const OFFSETS: &str = "written for offsets in 20 s";
 
-/// The goals of one contender against another.
-type Comparison = (&'static str, &'static str, &'static [Goal]);
-const PAUSE: Comparison = (WHOLE, TENTH, &[PauseMillis.goal(2.0)]);
+/// A contender and its goals.
+type Comparison = (&'static str, &'static [Goal]);
+const PAUSE: Comparison = (WHOLE, &[PauseMillis.goal(2.0, TENTH)]);
 const IN_STEP: Comparison = (
     WHOLE,
-    TENTH,
-    &[CpuMillis.goal(12.0), AnonymousMib.goal(12.0)],
+    &[CpuMillis.goal(12.0, TENTH), AnonymousMib.goal(12.0, TENTH)],
 );
 const ROWS: [(&str, &[Comparison]); 9] = [
     (SWITCHOVER, &[PAUSE]),
     (NEW_MEMBER, &[PAUSE]),
-    (KILL, &[PAUSE, (TENTH, JAVA, &[PauseMillis.goal(0.2)])]),
-    (SENDS, &[(FORWARDED, WHOLE, &[MessagesPerSecond.goal(0.5)])]),
+    (KILL, &[PAUSE, (TENTH, &[PauseMillis.goal(0.2, JAVA)])]),
+    (SENDS, &[(FORWARDED, &[MessagesPerSecond.goal(0.5, WHOLE)])]),
     (STATUS, &[IN_STEP]),
     (SCRAPE, &[IN_STEP]),
     (RESTART, &[IN_STEP]),
-    (RECONCILE, &[IN_STEP, (WHOLE, TENTH, &[Kib.goal(2.0)])]),
-    (OFFSETS, &[(TENTH, JAVA, &[Kib.goal(1.0)])]),
+    (RECONCILE, &[IN_STEP, (WHOLE, &[Kib.goal(2.0, TENTH)])]),
+    (OFFSETS, &[(TENTH, &[Kib.goal(1.0, JAVA)])]),
 ];
 
 const SPACE_MIB: u64 = 8192;
@@ -118,10 +118,9 @@ pub(crate) fn measure(options: &Options, record: &mut Record) -> anyhow::Result<
                 row.missed.push(format!("{side} failed sends"));
             }
         }
-        for (of, to, goals) in comparisons {
-            row.compare_if_run(of, to, goals);
+        for (of, goals) in comparisons {
+            row.judge(of, goals);
         }
-        row.compared.dedup();
         record.report(&row)?;
     }
     Ok(())
@@ -137,7 +136,7 @@ fn measure_group(side: &'static str, options: &Options, runs: &mut Runs) -> anyh
     runs.failures = 0;
     runs.add(OFFSETS, side, costs::offsets(&large));
     if side != JAVA {
-        for _ in 0..options.rounds {
+        for _ in 0..options.rounds() {
             runs.add(STATUS, side, costs::status(&large));
             runs.add(SCRAPE, side, costs::scrape(&large));
             runs.add(RECONCILE, side, costs::reconcile(&large));
@@ -149,7 +148,7 @@ fn measure_group(side: &'static str, options: &Options, runs: &mut Runs) -> anyh
         let former = large.trio.master()?;
         let master = large.replica()?;
         large.switch_to(&master)?;
-        for _ in 0..options.rounds {
+        for _ in 0..options.rounds() {
             runs.add(SENDS, WHOLE, sends(&master));
             runs.add(SENDS, FORWARDED, sends(&former));
         }
@@ -167,7 +166,7 @@ fn play_events(
     runs: &mut Runs,
 ) -> anyhow::Result<()> {
     let mut witnesses = Witnesses::start(large, None)?;
-    for _ in 0..options.rounds {
+    for _ in 0..options.rounds() {
         if side != JAVA {
             let cost = witnesses.through(large, SWITCHOVER, |it| it.switch_to(&it.replica()?));
             runs.add(SWITCHOVER, side, cost.map(figures));

@@ -4,129 +4,71 @@
 //! failed, and the others still run.
 #![forbid(unsafe_code)]
 
-mod alone;
-mod archive;
-mod backed;
 mod backlog;
 mod catch_up;
-mod cgroup;
-mod controllers;
-mod durability;
-mod earlier;
-mod failover;
-mod gaps;
-mod health;
-mod idle;
-mod jit;
+mod compare;
+mod generator;
+mod goals;
+mod host;
 mod laptop;
 mod large;
-mod lite;
-mod loads;
 mod options;
-mod peers;
-mod quotas;
+mod print;
 mod record;
-mod replicated;
-mod requests;
-mod restart;
 mod results;
-mod retained;
-mod retention;
-mod row;
-mod security;
-mod timers;
-mod topics;
-mod turns;
+mod steady;
+mod systems;
 mod waits;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
-use loads::{LOADS, Load, SharedJava};
 use options::Options;
 use record::Record;
 use results::{Method, Row, family};
+use rmq_bench::ratio;
 use rmq_e2e::cluster::{program, project_root};
 use std::io::Write as _;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+/// The fewest rounds whose interval leaves out the best and the worst one.
+const ROUNDS: u32 = 9;
+
 #[derive(Clone, Copy)]
 enum Measure {
-    One(fn(&str, &Options) -> anyhow::Result<Row>),
-    Several(fn(&str, &Options) -> anyhow::Result<Vec<Row>>),
-    Load(&'static Load),
-    Replicated,
+    Steady(&'static steady::Plan),
+    Rows(fn(&Options) -> anyhow::Result<Vec<Row>>),
     Large,
 }
 
 struct Scenario {
     name: &'static str,
-    /// The default length of a run, unless it lasts until its work is done.
+    /// The default number of rounds.
+    rounds: u32,
+    /// The default length of a turn, unless it lasts until its work is done.
     duration: Option<Duration>,
     measure: Measure,
 }
 
-/// Loads at full speed have short runs, because they write up to a gigabyte in two seconds.
+/// Scenarios whose turns take long or write much have fewer rounds.
 fn scenarios() -> Vec<Scenario> {
-    use Measure::{One, Replicated, Several};
-    let mut all = Vec::new();
-    let mut add = |names: &[&'static str], seconds: Option<u64>, measure| {
-        let duration = seconds.map(Duration::from_secs);
-        all.extend(names.iter().map(|&name| Scenario {
-            name,
-            duration,
-            measure,
-        }));
+    use Measure::{Large, Rows, Steady};
+    let scenario = |name, rounds, seconds: Option<u64>, measure| Scenario {
+        name,
+        rounds,
+        duration: seconds.map(Duration::from_secs),
+        measure,
     };
-    add(&replicated::NAMES, Some(20), Replicated);
-    add(&["backlog"], None, Several(backlog::measure));
-    add(&catch_up::NAMES, Some(4), One(catch_up::measure));
-    add(&["laptop: laptop cluster"], None, One(laptop::measure));
-    add(&["failover"], None, Several(failover::measure));
-    add(&[controllers::KILLS], None, Several(controllers::kills));
-    add(
-        &[controllers::BAD_LEADER],
-        None,
-        One(controllers::bad_leader),
-    );
-    add(&["waits"], None, Several(waits::measure));
-    add(&[waits::FROZEN_NODE], None, Several(waits::frozen_node));
-    add(&["large"], None, Measure::Large);
-    add(&gaps::NAMES, None, One(gaps::measure));
-    add(
-        &["floor: single messages of 1 KiB"],
-        Some(4),
-        One(peers::floor),
-    );
-    add(&peers::NAMES, Some(4), One(peers::measure));
-    for load in LOADS {
-        add(&[load.name], Some(4), Measure::Load(load));
-    }
-    add(&security::NAMES, Some(4), Several(security::measure));
-    add(&["broker: idle broker"], Some(20), One(idle::measure));
-    add(&[retained::NAME], Some(4), One(retained::measure));
-    add(&[topics::NAME], Some(4), One(topics::measure));
-    add(&[restart::NAME], None, One(restart::measure));
-    add(&[timers::EXPIRY], None, One(timers::expiry));
-    add(&[timers::DELIVERY], None, One(timers::delivery));
-    add(&[timers::PENDING], None, Several(timers::pending));
-    add(&earlier::NAMES, Some(4), One(earlier::measure));
-    for request in requests::REQUESTS {
-        add(&[request.name], Some(1), One(requests::measure));
-    }
-    add(&[large::earlier::NAME], None, One(large::earlier::measure));
-    add(&lite::TIMED, Some(4), One(lite::measure));
-    add(&lite::UNTIMED, None, One(lite::measure));
-    add(&[quotas::RATE], None, One(quotas::measure));
-    add(&quotas::NAMES, Some(2), One(quotas::measure));
-    add(&durability::NAMES, Some(2), One(durability::measure));
-    add(&["cost: failover"], None, Several(durability::failovers));
-    add(&[health::SENDS], Some(2), One(health::sends));
-    add(&[health::IDLE], Some(20), One(health::idle));
-    add(&archive::NAMES, Some(10), Several(archive::measure));
-    add(&["archive: size"], None, Several(archive::measure));
-    add(&retention::NAMES, None, Several(retention::measure));
-    add(&[retention::SENDS], Some(8), Several(retention::measure));
-    all
+    let plans = steady::PLANS.iter();
+    let steady = plans.map(|it| scenario(it.name, ROUNDS, Some(it.seconds), Steady(it)));
+    let others = [
+        scenario("backlog", 3, None, Rows(backlog::measure)),
+        scenario(catch_up::NAME, ROUNDS, Some(4), Rows(catch_up::measure)),
+        scenario(laptop::NAME, 6, None, Rows(laptop::measure)),
+        scenario("waits", 3, None, Rows(waits::measure)),
+        scenario(waits::FROZEN_NODE, 3, None, Rows(waits::frozen_node)),
+        scenario("large", 1, None, Large),
+    ];
+    steady.chain(others).collect()
 }
 
 /// A word that names a family selects that family, and any other word the names that contain it.
@@ -151,30 +93,19 @@ fn select(options: &Options) -> anyhow::Result<Vec<Scenario>> {
 }
 
 impl Scenario {
-    fn run(
-        &self,
-        options: &Options,
-        java: &mut SharedJava,
-        record: &mut Record,
-    ) -> anyhow::Result<()> {
-        let duration = self.duration.map(|own| options.duration.unwrap_or(own));
-        let options = &Options {
-            duration,
-            ..options.clone()
-        };
+    fn run(&self, options: &Options, record: &mut Record) -> anyhow::Result<()> {
+        let mut options = options.clone();
+        options.rounds = options.rounds.or(Some(self.rounds));
+        options.duration = self.duration.map(|own| options.duration.unwrap_or(own));
         record.scenario = self.name;
-        record.method.seconds = duration.map(|it| it.as_secs_f64());
-        if !matches!(self.measure, Measure::Load(_)) {
-            java.stop();
-        }
+        record.method.runs = options.rounds();
+        record.method.seconds = options.duration.map(|it| it.as_secs_f64());
         match self.measure {
-            Measure::One(measure) => record.report(&measure(self.name, options)?),
-            Measure::Several(measure) => measure(self.name, options)?
+            Measure::Steady(plan) => steady::measure(plan, &options, record),
+            Measure::Rows(measure) => measure(&options)?
                 .iter()
                 .try_for_each(|row| record.report(row)),
-            Measure::Load(load) => load.measure(java, options, record),
-            Measure::Large => large::measure(options, record),
-            Measure::Replicated => replicated::measure(self.name, options, record),
+            Measure::Large => large::measure(&options, record),
         }
     }
 }
@@ -184,9 +115,17 @@ fn main() -> anyhow::Result<ExitCode> {
     let options = Options::from_arg_matches(&matches)?;
     let chosen = select(&options)?;
     if options.list {
-        for Scenario { name, duration, .. } in chosen {
-            let runs = duration.map(|it| format!(" (runs of {it:?})"));
-            writeln!(std::io::stdout(), "{name}{}", runs.unwrap_or_default())?;
+        for Scenario {
+            name,
+            rounds,
+            duration,
+            ..
+        } in chosen
+        {
+            let turns = duration
+                .map(|it| format!(", turns of {it:?}"))
+                .unwrap_or_default();
+            writeln!(std::io::stdout(), "{name} (rounds: {rounds}{turns})")?;
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -203,20 +142,19 @@ fn main() -> anyhow::Result<ExitCode> {
         file,
         output: options.output,
         method: Method {
-            host: record::host()?,
+            host: host::describe()?,
             // A binary does not say how it was built, but its name or its folder does.
             is_release: binary
                 .iter()
                 .rev()
                 .take(2)
                 .any(|it| it.to_string_lossy().contains("release")),
-            runs: options.rounds,
-            seconds: None,
             options: options::given(&matches),
+            ..Method::default()
         },
         ..Record::default()
     };
-    let (mut java, begun) = (SharedJava::default(), Instant::now());
+    let begun = Instant::now();
     for (number, scenario) in (1..).zip(&chosen) {
         eprintln!(
             "[{number}/{}, {} s] {}",
@@ -224,18 +162,20 @@ fn main() -> anyhow::Result<ExitCode> {
             begun.elapsed().as_secs(),
             scenario.name
         );
-        if let Err(error) = scenario.run(&options, &mut java, &mut record) {
-            // The Java broker may be the cause, so the next load gets a new one.
-            java.stop();
+        if let Err(error) = scenario.run(&options, &mut record) {
             record.fail(scenario.name, &error)?;
         }
+    }
+    for goal in &record.undecided {
+        eprintln!("undecided in {goal}");
     }
     for goal in &record.missed {
         eprintln!("missed in {goal}");
     }
     eprintln!(
-        "{} goals missed, in {} s",
+        "{} goals missed and {} undecided, in {} s",
         record.missed.len(),
+        record.undecided.len(),
         begun.elapsed().as_secs()
     );
     Ok(ExitCode::from(u8::from(!record.missed.is_empty())))
@@ -253,17 +193,14 @@ mod tests {
 
     #[test]
     fn the_name_of_a_family_selects_no_other_scenario_that_contains_it() {
-        assert_eq!(
-            families("bench group failover").unwrap(),
-            ["group", "failover"]
-        );
-        assert_eq!(families("bench cgroup copy").unwrap(), ["catch-up", "cost"]);
-        assert_eq!(families("bench cost --only failover").unwrap(), ["cost"]);
+        assert_eq!(families("bench group large").unwrap(), ["group", "large"]);
+        assert_eq!(families("bench Sync").unwrap(), ["recommended", "cloud"]);
+        assert_eq!(families("bench waits --only frozen").unwrap(), ["waits"]);
     }
 
     #[test]
     fn a_misspelled_word_is_refused_although_another_matches() {
-        let error = families("bench send qourum").unwrap_err();
-        assert!(error.to_string().contains("qourum"));
+        let error = families("bench group clowd").unwrap_err();
+        assert!(error.to_string().contains("clowd"));
     }
 }

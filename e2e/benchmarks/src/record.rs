@@ -4,7 +4,7 @@
 //! whole, so an interrupted run leaves it readable.
 
 use crate::options::Output;
-use crate::results::{Measured, Method, Results, Row};
+use crate::results::{Measured, Method, Results, Row, family};
 use anyhow::Context as _;
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -18,11 +18,12 @@ pub(crate) struct Record {
     pub(crate) scenario: &'static str,
     pub(crate) method: Method,
     pub(crate) missed: Vec<String>,
+    pub(crate) undecided: Vec<String>,
 }
 
 impl Record {
     /// The scenario's rows so far, with those of earlier runs by the same method.
-    pub(crate) fn rows(&mut self) -> &mut Vec<Row> {
+    fn rows(&mut self) -> &mut Vec<Row> {
         let measured = self.results.entry(self.scenario.to_owned()).or_default();
         if measured.method != self.method {
             *measured = Measured {
@@ -46,7 +47,7 @@ impl Record {
         &mut rows[index]
     }
 
-    pub(crate) fn save(&self) -> anyhow::Result<()> {
+    fn save(&self) -> anyhow::Result<()> {
         let Some(file) = &self.file else {
             return Ok(());
         };
@@ -65,12 +66,12 @@ impl Record {
                 writeln!(std::io::stdout(), "{}", row.to_json())?;
             }
         }
-        let missed = row
-            .missed
-            .iter()
-            .map(|goal| format!("{}: {goal}", row.name));
-        self.missed.extend(missed);
+        let named = |goal| format!("{}, {}: {goal}", family(self.scenario), row.name);
+        self.missed.extend(row.missed.iter().map(named));
+        self.undecided.extend(row.undecided.iter().map(named));
         self.row(&row.name).clone_from(row);
+        // The lowest fixed rate comes first, and rows without one keep their order.
+        self.rows().sort_by_key(|it| it.rate.unwrap_or(u32::MAX));
         self.save()
     }
 
@@ -86,33 +87,6 @@ impl Record {
         }
         Ok(())
     }
-}
-
-/// The processor, the memory and the kernel of this host.
-pub(crate) fn host() -> anyhow::Result<String> {
-    let read = |file| std::fs::read_to_string(format!("/proc/{file}"));
-    let text = read("cpuinfo")? + &read("meminfo")?;
-    let field = |key: &str| {
-        text.lines()
-            .find_map(|it| Some(it.strip_prefix(key)?.split_once(':')?.1.trim()))
-    };
-    let kib: u64 = field("MemTotal")
-        .context("no MemTotal")?
-        .trim_end_matches(" kB")
-        .parse()?;
-    let release = read("sys/kernel/osrelease")?;
-    Ok(format!(
-        "a {} with {} cores ({}), {} GiB and Linux {}",
-        if text.contains(" hypervisor") {
-            "virtual machine"
-        } else {
-            "host"
-        },
-        std::thread::available_parallelism()?,
-        field("model name").unwrap_or(std::env::consts::ARCH),
-        kib >> 20,
-        release.split('.').take(2).collect::<Vec<_>>().join(".")
-    ))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** it holds the values of every run and how they were measured, but no date, path or verdict.
 
+use crate::ratio::{Interval, Ratio, median};
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -10,14 +11,14 @@ use std::path::Path;
 /// The committed file, from the root of the workspace.
 pub(crate) const FILE: &str = "e2e/benchmarks/results.json";
 pub(crate) const OURS: &str = "ours";
-pub(crate) const BASELINE: &str = "baseline";
-/// The build beside which the cost of a feature is measured.
-pub(crate) const EARLIER: &str = "earlier build";
+/// A second copy of ours.
+pub(crate) const ITSELF: &str = "itself";
+pub(crate) const RELEASE: &str = "release";
 pub(crate) const FLOOR: &str = "floor";
 pub(crate) const JAVA: &str = "Java";
 pub(crate) const KAFKA: &str = "Kafka";
 pub(crate) const NATS: &str = "NATS JetStream";
-/// The row of a replicated system at full speed.
+/// The row of the official clients at full speed.
 pub(crate) const HIGHEST: &str = "highest rate";
 /// A server that responds to less than this share of a fixed rate has fallen behind.
 pub(crate) const PACE_MIN: f64 = 0.95;
@@ -60,9 +61,12 @@ pub(crate) struct Method {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Row {
     pub(crate) name: String,
-    /// The messages a second that a replicated system was offered.
+    /// The messages a second that each contender was offered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rate: Option<u32>,
+    /// Whether the contenders took turns, so that the runs with one index are of one round.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_paired: bool,
     pub(crate) series: Vec<Series>,
     pub(crate) notes: Vec<String>,
     /// The pairs of contenders whose ratios are printed.
@@ -70,6 +74,9 @@ pub(crate) struct Row {
     pub(crate) compared: Vec<[String; 2]>,
     #[serde(skip)]
     pub(crate) missed: Vec<String>,
+    /// The goals whose limit lies within the interval.
+    #[serde(skip)]
+    pub(crate) undecided: Vec<String>,
 }
 
 impl Row {
@@ -89,9 +96,38 @@ impl Row {
         self.of(name)?.value(figure)
     }
 
+    /// The median of the rounds' ratios, or without rounds the ratio of the two values.
     pub(crate) fn ratio(&self, of: &str, to: &str, figure: Figure) -> Option<f64> {
+        if self.is_paired {
+            return Some(self.by_round(of, to, figure)?.median);
+        }
         let ratio = self.value(of, figure)? / self.value(to, figure)?;
         ratio.is_finite().then_some(ratio)
+    }
+
+    /// The 95% confidence interval of that ratio, which takes at least six rounds.
+    pub(crate) fn interval(&self, of: &str, to: &str, figure: Figure) -> Option<Interval> {
+        self.by_round(of, to, figure)
+            .filter(|_| self.is_paired)?
+            .interval
+    }
+
+    fn by_round(&self, of: &str, to: &str, figure: Figure) -> Option<Ratio> {
+        let rounds = self.of(of)?.runs.iter().zip(&self.of(to)?.runs);
+        Ratio::of(rounds.filter_map(|(of, to)| Some(of.get(&figure)? / to.get(&figure)?)))
+    }
+
+    /// The ratio, and in brackets its interval.
+    pub(crate) fn ratio_cell(&self, of: &str, to: &str, figure: Figure) -> Option<String> {
+        let ratio = self.ratio(of, to, figure)?;
+        Some(match self.interval(of, to, figure) {
+            // With two decimals, it would read as zero.
+            _ if ratio > 0.0 && ratio < 0.005 => "below 0.01".to_owned(),
+            Some(Interval { low, high }) => {
+                format!("{} [{}–{}]", number(ratio), number(low), number(high))
+            }
+            None => number(ratio),
+        })
     }
 
     /// Whether a contender kept up with the rate, if there is one, and nothing failed.
@@ -125,6 +161,7 @@ impl Series {
     }
 
     /// Runs that have one figure each.
+    #[cfg(test)]
     pub(crate) fn single(name: &str, figure: Figure, values: &[f64]) -> Self {
         Self::new(
             name,
@@ -145,14 +182,15 @@ impl Series {
         let most = values.iter().copied().reduce(f64::max)?;
         Some(match figure {
             Figure::Failures => values.iter().sum(),
-            Figure::MaxMicros | Figure::Lost => most,
-            _ => median(&values),
+            Figure::MaxMicros => most,
+            _ => median(values)?,
         })
     }
 
     /// The value, and the range of the runs if they differ.
     pub(crate) fn cell(&self, figure: Figure) -> Option<String> {
-        let (value, values) = (number(self.value(figure)?), self.values(figure).into_iter());
+        let value = number(self.value(figure)?);
+        let values = self.values(figure).into_iter();
         let least = number(values.clone().reduce(f64::min)?);
         let most = number(values.reduce(f64::max)?);
         Some(if least == most {
@@ -175,14 +213,18 @@ pub(crate) enum Figure {
     P99Micros,
     P999Micros,
     MaxMicros,
+    /// Until the acknowledgement, where the other latencies are end to end.
+    SendP50Micros,
+    SendP99Micros,
     CpuMicrosPerMessage,
+    /// The part of it that the master uses.
+    MasterMicrosPerMessage,
     ResidentMib,
     Failures,
     /// Time that the hypervisor took, in percent of a core. It inflates tail latencies.
     StealPercent,
     ConsumedPerSecond,
     DiskMibPerSecond,
-    FloodPerSecond,
     ClientMicrosPerMessage,
     /// What JIT compilers still use, in percent of a core.
     CompilerPercent,
@@ -200,17 +242,19 @@ pub(crate) enum Figure {
     CpuMillis,
     GapMillis,
     FailedSends,
-    Lost,
-    Mib,
     Kib,
     MibPerSecond,
-    BytesEach,
-    RequestsPerHour,
-    TopicsPerSecond,
-    ShareOfOneTopic,
 }
 
 impl Figure {
+    /// More is better only for a rate of work.
+    pub(crate) fn is_worse(self, value: f64, than: f64) -> bool {
+        match self {
+            Self::MessagesPerSecond | Self::ConsumedPerSecond | Self::MibPerSecond => value < than,
+            _ => value > than,
+        }
+    }
+
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::MessagesPerSecond => "messages/s",
@@ -220,12 +264,14 @@ impl Figure {
             Self::P999Micros => "p99.9, µs",
             Self::MaxMicros => "max, µs",
             Self::CpuMicrosPerMessage => "CPU, µs a message",
+            Self::MasterMicrosPerMessage => "the master's part, µs",
+            Self::SendP50Micros => "p50 of sends, µs",
+            Self::SendP99Micros => "p99 of sends, µs",
             Self::ResidentMib => "resident memory, MiB",
             Self::Failures => "failures",
             Self::StealPercent => "steal %",
             Self::ConsumedPerSecond => "consumed/s",
             Self::DiskMibPerSecond => "disk MiB/s",
-            Self::FloodPerSecond => "flood/s",
             Self::ClientMicrosPerMessage => "client µs",
             Self::CompilerPercent => "JIT %",
             Self::AnonymousMib => "anonymous memory, MiB",
@@ -241,24 +287,10 @@ impl Figure {
             Self::CpuMillis => "CPU, ms",
             Self::GapMillis => "consumer gap, ms",
             Self::FailedSends => "failed sends",
-            Self::Lost => "messages lost",
-            Self::Mib => "MiB",
             Self::Kib => "KiB",
             Self::MibPerSecond => "MiB/s",
-            Self::BytesEach => "bytes each",
-            Self::RequestsPerHour => "requests an hour",
-            Self::TopicsPerSecond => "topics created/s",
-            Self::ShareOfOneTopic => "share of one topic's rate",
         }
     }
-}
-
-/// The middle one, or the mean of the middle two.
-fn median(values: &[f64]) -> f64 {
-    let mut sorted = values.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    let at = |index: usize| sorted.get(index).copied().unwrap_or(f64::NAN);
-    f64::midpoint(at(sorted.len().saturating_sub(1) / 2), at(sorted.len() / 2))
 }
 
 /// At least three significant digits for values from 1 up, and commas between thousands.

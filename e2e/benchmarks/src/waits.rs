@@ -3,14 +3,17 @@
 //!
 //! **Invariant:** both have the recommended settings, and meet the same faults under the same default clients.
 
-use crate::gaps::{Cluster, RARE_TIMER_FLUSHES};
-use crate::options::{Options, System};
-use crate::results::{Figure, Figures, Row, Series};
-use rmq_e2e::process::End;
+mod cluster;
+
+use crate::compare;
+use crate::options::Options;
+use crate::results::{Figure, Figures, OURS, Row, Series};
+use crate::systems::{self, System};
+use cluster::Cluster;
 use rmq_e2e::suite::durability::{build_preload, hang_volume};
 use rmq_e2e::suite::fixtures::trio::Setup;
 use rmq_e2e::suite::unnoticed::Applications;
-use rmq_e2e::suite::unnoticed::events::{ROUTE_REFRESH, Servers as _};
+use rmq_e2e::suite::unnoticed::events::ROUTE_REFRESH;
 use rmq_e2e::suite::unnoticed::figures::EventReport;
 use std::time::Duration;
 
@@ -23,42 +26,38 @@ pub(crate) const FROZEN_NODE: &str = "waits: frozen node on Kubernetes";
 /// Longer than an election and a refresh of the routes.
 const HANGS_FOR: Duration = Duration::from_secs(45);
 
-pub(crate) fn measure(_: &str, options: &Options) -> anyhow::Result<Vec<Row>> {
-    let mut rows = Vec::new();
-    for event in [SWITCHOVER, KILL, HUNG_DISK] {
-        rows.extend(CLIENTS.map(|(_, client)| Row::new(&format!("{event}, {client}"), Vec::new())));
-    }
-    for system in [System::Ours, System::Java] {
-        if !options.wants(system) {
-            continue;
-        }
-        let runs = (0..options.rounds).map(|_| run(system));
-        let runs = runs.collect::<anyhow::Result<Vec<_>>>()?;
-        for (index, row) in rows.iter_mut().enumerate() {
-            let own = runs.iter().map(|run| run[index].clone());
-            row.series.push(Series::new(system.name(), own.collect()));
-        }
-    }
+pub(crate) fn measure(options: &Options) -> anyhow::Result<Vec<Row>> {
+    let names = [SWITCHOVER, KILL, HUNG_DISK]
+        .map(|event| CLIENTS.map(|(_, client)| format!("{event}, {client}")));
+    let systems = options.systems(&[System::Ours, System::Java], &[]);
+    let turn = |index: usize| run(systems[index]);
+    let mut rows = compare::rows(
+        &names.concat(),
+        &systems::names(&systems),
+        options.rounds(),
+        turn,
+    )?;
     for row in &mut rows {
-        row.require_no_failures(System::Ours.name());
+        row.show_all_ratios();
+        row.judge(OURS, &[]);
     }
     Ok(rows)
 }
 
 /// The node also has the leading operator. Only this project's operator is measured.
-pub(crate) fn frozen_node(_: &str, options: &Options) -> anyhow::Result<Vec<Row>> {
+pub(crate) fn frozen_node(options: &Options) -> anyhow::Result<Vec<Row>> {
     if !options.wants(System::Ours) {
         return Ok(Vec::new());
     }
-    let reports = rmq_e2e::frozen_node_reports(options.rounds)?;
+    let reports = rmq_e2e::frozen_node_reports(options.rounds())?;
     let runs: Vec<Vec<Figures>> = reports.iter().map(|it| figures(it).collect()).collect();
     let mut rows = Vec::new();
     for (index, (_, client)) in CLIENTS.into_iter().enumerate() {
         let own = runs.iter().map(|run| run[index].clone());
-        let series = Series::new(System::Ours.name(), own.collect());
+        let series = Series::new(OURS, own.collect());
         let name = format!("Kubernetes node of the master and the operator freezes, {client}");
         let mut row = Row::new(&name, vec![series]);
-        row.require_no_failures(System::Ours.name());
+        row.judge(OURS, &[]);
         rows.push(row);
     }
     Ok(rows)
@@ -73,22 +72,21 @@ fn run(system: System) -> anyhow::Result<Vec<Figures>> {
         ("minInSyncReplicas", "2"),
     ];
     let own = match system {
-        System::Java => RARE_TIMER_FLUSHES,
-        _ => &[("serverSelectorThreads", "4")],
+        // Java refuses pops without its timer wheel, whose flushes use CPU even when it is empty.
+        System::Java => [("timerFlushIntervalMs", "60000")],
+        _ => [("serverSelectorThreads", "4")],
     };
-    let setup = Setup::of(&[&recommended, own].concat()).preloading(build_preload(folder.path())?);
+    let setup =
+        Setup::of(&[&recommended[..], &own].concat()).preloading(build_preload(folder.path())?);
     let (mut cluster, mut load) = Cluster::start(system, &setup, |endpoints| {
         Applications::start_on(&CLIENTS.map(|(topic, _)| topic), endpoints)
     })?;
     load.through(SWITCHOVER, ROUTE_REFRESH, || {
         cluster.trio.switch_over().map(|()| None)
     })?;
-    load.through(KILL, ROUTE_REFRESH, || {
-        cluster.trio.await_whole()?;
-        cluster.restart(&cluster.master()?, End::Kill).map(Some)
-    })?;
+    load.through(KILL, ROUTE_REFRESH, || cluster.kill_master().map(Some))?;
     load.through(HUNG_DISK, Duration::ZERO, || {
-        let volume = cluster.trio.group.cluster.data_of(&cluster.master()?);
+        let volume = cluster.trio.group.cluster.data_of(&cluster.trio.master()?);
         hang_volume(&volume, HANGS_FOR).map(|()| None)
     })?;
     let reports = load.finish()?;

@@ -57,9 +57,6 @@ enum Command {
     ///
     /// It fails if a message is dropped, or if a server's memory, descriptors, files or stored bytes keep growing.
     Long(suite::LongOptions),
-    /// The `compare` commands, which `cargo xtask bench` runs
-    #[command(external_subcommand)]
-    Compare(Vec<String>),
     /// Used by the suites: ask the runner to restart the broker
     Restart {
         /// The runner's socket
@@ -78,7 +75,6 @@ fn main() -> ExitCode {
     let result = match Cli::parse().command {
         Command::Test(arguments) => suite::test(arguments),
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
-        Command::Compare(words) => forward(&words),
         Command::Campaign(options) => suite::run_campaign(&options),
         Command::Lifecycle(options) => suite::run_lifecycle(&options),
         Command::Long(options) => suite::run_long(&options).and_then(|figures| {
@@ -108,32 +104,6 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// Runs the scenarios of the benchmark harness that a `compare` command stands for.
-fn forward(words: &[String]) -> anyhow::Result<bool> {
-    let (command, options) = words.split_first().context("no command")?;
-    // The last two are a spelling of that command, and the harness's.
-    let (scenarios, old, new) = match command.as_str() {
-        "compare" | "compare-java" => (
-            "floor catch-up peers loads broker security laptop baseline keepOrder secured containers",
-            "",
-            "",
-        ),
-        "compare-quotas" => ("quotas", "--without-java", "--systems=ours"),
-        "compare-lite" => ("lite", "", ""),
-        "compare-failover" => ("failover -n1", "--only", "--groups"),
-        "compare-gaps" => ("gaps -n1", "", ""),
-        "compare-cost" => ("cost -n7", ",", "|"),
-        "compare-archive" => ("archive", ",", "|"),
-        "compare-retention" => ("retention", ",", "|"),
-        _ => anyhow::bail!("there is no command `{command}`; see --help"),
-    };
-    let mut cargo = std::process::Command::new("cargo");
-    cargo.current_dir(rmq_e2e::cluster::project_root());
-    cargo.args(["xtask", "bench"]).args(scenarios.split(' '));
-    cargo.args(options.iter().map(|it| it.replace(old, new)));
-    Ok(cargo.status().context("cannot start cargo")?.success())
 }
 
 fn show(results: &Results, report: Option<PathBuf>, log: &std::path::Path) -> anyhow::Result<bool> {

@@ -58,7 +58,7 @@ pub struct Bucket {
     /// An endpoint at which nothing listens, for a client that was given none.
     nowhere: String,
     proxy: Option<FaultProxy>,
-    server: Option<Process>,
+    _server: Option<Process>,
 }
 
 impl Bucket {
@@ -99,28 +99,8 @@ impl Bucket {
             folder: folder.to_owned(),
             nowhere: format!("http://127.0.0.1:{}", ports::free()?),
             proxy,
-            server,
+            _server: server,
         })
-    }
-
-    /// Gives the server and the proxy the lowest priority. A real bucket takes no CPU time from its broker.
-    pub fn yield_cores(&self) -> anyhow::Result<()> {
-        let own = std::process::id().to_string();
-        let server = self.server.iter().map(|it| it.pid().to_string());
-        for pid in server.chain([own.clone()]) {
-            for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
-                let id = thread?.file_name().to_string_lossy().into_owned();
-                // Brokers and loads inherit the priority of the main thread.
-                if id != own {
-                    let thread = rustix::process::Pid::from_raw(id.parse()?);
-                    match rustix::process::setpriority_process(thread, 19) {
-                        Ok(()) | Err(rustix::io::Errno::SRCH) => {}
-                        Err(error) => return Err(error.into()),
-                    }
-                }
-            }
-        }
-        Ok(())
     }
 
     pub fn proxy(&self) -> anyhow::Result<&FaultProxy> {

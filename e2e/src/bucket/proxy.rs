@@ -1,17 +1,15 @@
-//! An HTTP proxy in front of a store, which counts requests and bytes, and delays or fails requests on demand.
+//! An HTTP proxy in front of a store, which counts requests, and delays or fails them on demand.
 //!
 //! **Invariant:** it changes nothing that is signed. A connection carries one request, so a fault applies to
 //! every request that arrives after it was set.
 
-use crate::poll::{until, until_every};
+use crate::poll::until;
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_mins(1);
-/// A client that has made no request for so long has finished.
-const QUIET: Duration = Duration::from_millis(300);
 
 /// What goes wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,8 +30,6 @@ pub enum Fault {
 struct State {
     fault: Option<Fault>,
     requests: u64,
-    /// Of the store's responses, with their heads.
-    bytes: u64,
     delay: Duration,
     /// Requests that the current fault has hit.
     failed: u64,
@@ -103,17 +99,6 @@ impl FaultProxy {
         self.shared.state().delay = delay;
     }
 
-    /// Waits until requests have stopped, and returns how many bytes the store has responded with.
-    pub fn settled_bytes(&self) -> anyhow::Result<u64> {
-        let mut last = None;
-        until_every(QUIET, LIMIT, "a pause in the requests", || {
-            let state = self.shared.state();
-            let now = Some((state.requests, state.bytes));
-            Ok(std::mem::replace(&mut last, now) == now)
-        })?;
-        Ok(self.shared.state().bytes)
-    }
-
     /// How many requests have arrived.
     pub fn requests(&self) -> u64 {
         self.shared.state().requests
@@ -165,11 +150,10 @@ impl Shared {
                 store.set_nodelay(true)?;
                 store.write_all(format!("{head}Connection: close\r\n\r\n").as_bytes())?;
                 io::copy(&mut body, &mut store)?;
-                let bytes = match fault {
+                match fault {
                     None => io::copy(&mut store, &mut client)?,
                     Some(_) => io::copy(&mut store, &mut io::sink())?,
                 };
-                self.state().bytes += bytes;
                 return Ok(());
             }
         };

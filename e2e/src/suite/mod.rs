@@ -38,10 +38,8 @@ mod swap;
 pub(crate) mod table;
 pub mod unnoticed;
 
+pub use durability::last_release_binary;
 pub use durability::{CampaignOptions, run_campaign};
-pub use durability::{
-    baseline_binary, delivery_baseline_binary, health_baseline_binary, quota_baseline_binary,
-};
 pub(crate) use failover::{Endurance, Said};
 pub use fixtures::trio::Trio;
 pub use harness::test;

@@ -62,10 +62,10 @@ pub struct CompareArgs {
     /// store
     #[arg(long, default_value = "bench-floor.log")]
     pub floor_file: PathBuf,
-    /// Number of valid runs to collect from the measured server
+    /// Number of valid rounds to collect; from 6 on, each ratio has a confidence interval
     #[arg(short = 'n', long, default_value_t = 5)]
     pub rounds: usize,
-    /// Discard a run if the reference runs before and after it differ by more than this percentage,
+    /// Discard a round if the reference differs from its previous run by more than this percentage,
     /// which indicates other load on the host
     #[arg(long, default_value_t = 15.0)]
     pub drift: f64,

@@ -5,14 +5,14 @@
 use serde::Serialize;
 
 use crate::Workload;
+use crate::ratio::{Ratio, median};
 use crate::report::Report;
 
-/// A run with its bracketing runs of the reference.
+/// The runs of one round.
 #[derive(Clone, Debug)]
 pub(super) struct Pair {
-    pub(super) before: Report,
     pub(super) ours: Report,
-    pub(super) after: Report,
+    pub(super) reference: Report,
 }
 
 /// A figure on both sides over all pairs.
@@ -30,6 +30,10 @@ pub struct Comparison {
     pub ratio_min: Option<f64>,
     /// Largest ratio.
     pub ratio_max: Option<f64>,
+    /// Lower bound of the 95% confidence interval of the ratio, from six pairs on.
+    pub ratio_low: Option<f64>,
+    /// Its upper bound.
+    pub ratio_high: Option<f64>,
 }
 
 /// How far two runs of the reference are apart, as a part of the larger: in their rate, or in their
@@ -79,33 +83,20 @@ fn compare(
     pairs: &[Pair],
     of: impl Fn(&Report) -> Option<f64>,
 ) -> Option<Comparison> {
-    let reference = |pair: &Pair| Some(f64::midpoint(of(&pair.before)?, of(&pair.after)?));
-    let ratio = |pair: &Pair| Some(of(&pair.ours)? / reference(pair)?);
-    let ratios = sorted(pairs.iter().filter_map(ratio));
+    let each = |pair: &Pair| Some(of(&pair.ours)? / of(&pair.reference)?);
+    let ratio = Ratio::of(pairs.iter().filter_map(each));
+    let interval = ratio.and_then(|it| it.interval);
     let comparison = Comparison {
         figure,
-        ours: median(&sorted(pairs.iter().filter_map(|pair| of(&pair.ours)))),
-        reference: median(&sorted(pairs.iter().filter_map(reference))),
-        ratio: median(&ratios),
-        ratio_min: ratios.first().copied(),
-        ratio_max: ratios.last().copied(),
+        ours: median(pairs.iter().filter_map(|pair| of(&pair.ours))),
+        reference: median(pairs.iter().filter_map(|pair| of(&pair.reference))),
+        ratio: ratio.map(|it| it.median),
+        ratio_min: ratio.map(|it| it.range.low),
+        ratio_max: ratio.map(|it| it.range.high),
+        ratio_low: interval.map(|it| it.low),
+        ratio_high: interval.map(|it| it.high),
     };
     (comparison.ours.is_some() || comparison.reference.is_some()).then_some(comparison)
-}
-
-pub(crate) fn sorted(values: impl Iterator<Item = f64>) -> Vec<f64> {
-    let mut values: Vec<f64> = values.filter(|value| value.is_finite()).collect();
-    values.sort_by(f64::total_cmp);
-    values
-}
-
-pub(crate) fn median(sorted: &[f64]) -> Option<f64> {
-    let middle = sorted.len() / 2;
-    let upper = *sorted.get(middle)?;
-    if sorted.len() % 2 == 1 {
-        return Some(upper);
-    }
-    Some(f64::midpoint(*sorted.get(middle.checked_sub(1)?)?, upper))
 }
 
 #[cfg(test)]
@@ -129,9 +120,8 @@ mod tests {
 
     fn pair(cpu: Option<u64>) -> Pair {
         Pair {
-            before: report(1000, 10, cpu),
             ours: report(900, 20, Some(8)),
-            after: report(2000, 10, cpu),
+            reference: report(1500, 10, cpu),
         }
     }
 
@@ -143,19 +133,15 @@ mod tests {
     }
 
     #[test]
-    fn the_median_of_an_even_number_lies_between_the_middle_two() {
-        assert_eq!(median(&[1.0, 2.0, 10.0]), Some(2.0));
-        assert_eq!(median(&[1.0, 2.0, 4.0, 10.0]), Some(3.0));
-        assert_eq!(median(&[]), None);
-    }
-
-    #[test]
-    fn a_run_is_set_against_the_mean_of_its_neighbours() {
+    fn a_run_is_set_against_the_reference_of_its_round() {
         let rows = figures(Workload::Send, &[pair(Some(4))]);
         let rate = row(&rows, "messages/s");
         assert_eq!((rate.ours, rate.reference), (Some(900.0), Some(1500.0)));
         assert_eq!(rate.ratio, Some(0.6));
         assert_eq!(row(&rows, "CPU µs/message").ratio, Some(2.0));
+        assert_eq!(rate.ratio_low, None);
+        let rate = row(&figures(Workload::Send, &vec![pair(None); 6]), "messages/s");
+        assert_eq!([rate.ratio_low, rate.ratio_high], [Some(0.6); 2]);
     }
 
     #[test]

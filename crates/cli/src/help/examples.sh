@@ -511,7 +511,7 @@ rocketmq migrate cutover --broker new-0:10911 --ordered-topics orders
 # Give the writes back to the old master
 rocketmq migrate abort --broker new-0:10911
 
-## These fail unless messages arrive in time. e2e/benchmarks runs them.
+## These fail unless messages arrive in time. e2e/benchmarks and tests/program/bench.rs run them.
 
 # Pop and acknowledge as fast as possible
 rocketmq bench pop 127.0.0.1:10911

@@ -11,11 +11,10 @@ const BAR_WIDTH_MAX: f64 = 490.0;
 const LINE_HEIGHT: u32 = 22;
 
 /// The families of scenarios whose rows are drawn.
-const SET_UPS: [(&str, &str); 4] = [
+const SET_UPS: [(&str, &str); 3] = [
     ("recommended", "the recommended settings"),
     ("proxied", "gRPC and pop"),
     ("group", "async flush"),
-    ("peers", "one broker"),
 ];
 
 struct Bar<'a> {

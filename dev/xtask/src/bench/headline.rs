@@ -13,6 +13,7 @@ use crate::results::{JAVA, OURS, Results, Row, number};
 struct Pair {
     ours: f64,
     java: f64,
+    ratio: f64,
 }
 
 impl Pair {
@@ -20,6 +21,7 @@ impl Pair {
         Some(Self {
             ours: row.value(OURS, figure)?,
             java: row.value(JAVA, figure)?,
+            ratio: row.ratio(OURS, JAVA, figure)?,
         })
     }
 
@@ -31,7 +33,7 @@ impl Pair {
     }
 
     fn percent(self) -> String {
-        format!("{:.0}%", 100.0 * self.ours / self.java)
+        format!("{:.0}%", 100.0 * self.ratio)
     }
 }
 
@@ -96,22 +98,23 @@ fn where_java_leads(results: &Results) -> Option<String> {
          wait for the flush. At 2,500 messages a second, this project flushes {} times as often.",
         thousandth(latency.java),
         thousandth(latency.ours),
-        number(flushes.ours / flushes.java)
+        number(flushes.ratio)
     ))
 }
 
 /// A list item for each of these figures of a row in which Apache RocketMQ is better.
 pub(super) fn losses(section: &str, row: &Row, figures: &[Figure]) -> Vec<String> {
-    let is_lost = |figure: &Figure| {
-        Pair::of(row, *figure).is_some_and(|it| match figure {
-            Figure::MessagesPerSecond => row.rate.is_none() && it.ours < it.java,
-            Figure::ConsumedPerSecond | Figure::TopicsPerSecond | Figure::MibPerSecond => {
-                it.ours < it.java
-            }
-            _ => it.ours > it.java,
-        })
+    let loss = |&figure: &Figure| {
+        // Where Java has none of something, there is no ratio.
+        let is_lost = match row.ratio(OURS, JAVA, figure) {
+            Some(ratio) => figure.is_worse(ratio, 1.0),
+            None => figure.is_worse(row.value(OURS, figure)?, row.value(JAVA, figure)?),
+        };
+        let cell = row
+            .interval(OURS, JAVA, figure)
+            .and(row.ratio_cell(OURS, JAVA, figure));
+        let ratio = cell.map(|it| format!(" (ratio {it})")).unwrap_or_default();
+        is_lost.then(|| format!("- {section}, {}: {}{ratio}\n", title(row), figure.title()))
     };
-    let lost = figures.iter().copied().filter(is_lost);
-    lost.map(|figure| format!("- {section}, {}: {}\n", title(row), figure.title()))
-        .collect()
+    figures.iter().filter_map(loss).collect()
 }

@@ -2,26 +2,33 @@
 //!
 //! **Invariant:** every table is followed by how it was measured, and by whatever went wrong meanwhile.
 
-use super::{SYSTEMS, bars, curves, headline, label, rows, title};
+use super::{SYSTEMS, bars, curves, headline, label, rows, sizing, title};
 use crate::results::Figure::{
     self, AnonymousMib, CallsPerMessage, ConsumedPerSecond, CorePercent, CpuMicrosPerMessage,
-    FailedSends, Failures, GapMillis, Kib, Lost, MessagesPerSecond, Mib, MibPerSecond, Millis,
-    P50Micros, P99Micros, PauseMillis, RequestsPerHour, ResidentMib, TopicsPerSecond,
+    FailedSends, Failures, FlushesPerMessage, GapMillis, Kib, MessagesPerSecond, Millis, P50Micros,
+    P99Micros, P999Micros, PauseMillis, ResidentMib, SendP50Micros, SendP99Micros,
     WakeUpsPerMessage, WakeUpsPerSecond,
 };
-use crate::results::{HIGHEST, JAVA, Method, OURS, Results, Row, family, number};
+use crate::results::{HIGHEST, ITSELF, JAVA, Method, OURS, Results, Row, family, number};
 use std::collections::BTreeSet;
 
 /// A family of scenarios, its heading, what it measures, and the figures that the page shows.
 type Section = (&'static str, &'static str, &'static str, &'static [Figure]);
 
 const SYNC_FIGURES: &[Figure] = &[
+    MessagesPerSecond,
     CpuMicrosPerMessage,
     WakeUpsPerMessage,
     CallsPerMessage,
-    Figure::FlushesPerMessage,
+    FlushesPerMessage,
     P50Micros,
     P99Micros,
+];
+const FULL_FIGURES: &[Figure] = &[
+    MessagesPerSecond,
+    CpuMicrosPerMessage,
+    P99Micros,
+    P999Micros,
 ];
 
 const SECTIONS: &[Section] = &[
@@ -33,11 +40,33 @@ const SECTIONS: &[Section] = &[
         SYNC_FIGURES,
     ),
     (
+        "full",
+        "At full load",
+        "The same broker group under `rocketmq bench send`, without a consumer. Each connection has one send in flight, and the single one has 64.\n\
+         Latency is that of a send.",
+        FULL_FIGURES,
+    ),
+    (
+        "batches",
+        "One broker with batches",
+        "One broker with async flush and one I/O thread for every two cores, under `rocketmq bench send` over 64 connections. Latency is that of a send.",
+        FULL_FIGURES,
+    ),
+    (
         "cloud",
         "On a cloud volume",
         "A broker group of three with `flush: Sync` and four I/O threads, where each flush takes 2 ms longer. Apache RocketMQ delivers a message\n\
          before it is flushed, and this project only afterwards.",
-        SYNC_FIGURES,
+        &[
+            CpuMicrosPerMessage,
+            WakeUpsPerMessage,
+            CallsPerMessage,
+            FlushesPerMessage,
+            P50Micros,
+            P99Micros,
+            SendP50Micros,
+            SendP99Micros,
+        ],
     ),
     (
         "proxied",
@@ -83,18 +112,6 @@ const SECTIONS: &[Section] = &[
         &[MessagesPerSecond, CpuMicrosPerMessage, P99Micros],
     ),
     (
-        "unbatched",
-        "Secured, with the default producer",
-        "A broker group of three with TLS and credentials. Each message is a request.",
-        &[MessagesPerSecond, CpuMicrosPerMessage, P99Micros],
-    ),
-    (
-        "containers",
-        "Under a container's limits",
-        "Three members with TLS, credentials and batching producers. Each broker has half a core and 256 MiB.",
-        &[MessagesPerSecond, CpuMicrosPerMessage, P99Micros],
-    ),
-    (
         "backlog",
         "Reading a backlog",
         "Pulls of a backlog that was just written to one broker, with async flush and one I/O thread.",
@@ -115,13 +132,6 @@ const SECTIONS: &[Section] = &[
         &[Millis, ResidentMib],
     ),
     (
-        "failover",
-        "Failover",
-        "The longest time without an acknowledged send in a broker group of three, and acknowledged messages that were lost.\n\
-         A strict group waits for every member that is in sync.",
-        &[PauseMillis, Lost],
-    ),
-    (
         "large",
         "A large, old broker group",
         "A broker group of three with 10,000 topics of 8 queues, 30,000 subscriptions, 80,000 waiting pulls, 200,000 pops in flight, a million timers\n\
@@ -138,81 +148,22 @@ const SECTIONS: &[Section] = &[
         ],
     ),
     (
-        "gaps",
-        "Gaps that applications see",
-        "The worst of the official clients, at default settings. Long gaps are [their own timeouts](../failures/forwarding.md).",
-        &[FailedSends, PauseMillis, GapMillis],
-    ),
-    (
-        "loads",
-        "One broker, load by load",
-        "Plaintext loads of `rocketmq bench`. The CPU time is that of the server that takes the load.",
-        &[MessagesPerSecond, CpuMicrosPerMessage],
-    ),
-    (
-        "peers",
-        "One broker beside Kafka and NATS",
-        "Each keeps one copy. “Bulk” is one Kafka client with its much larger default requests.",
-        &[CpuMicrosPerMessage],
-    ),
-    (
-        "floor",
-        "One broker beside the floor",
-        "Sends over 64 connections.",
-        &[MessagesPerSecond, CpuMicrosPerMessage],
-    ),
-    (
-        "security",
-        "Signatures and TLS",
-        "Sends to one broker. Java's warm-up is short here, which favours this project.",
-        &[MessagesPerSecond],
-    ),
-    (
-        "broker",
-        "Footprint and recovery",
-        "One broker. Times are those of a start after a kill, or the delay of the last expired pop.",
-        &[CorePercent, AnonymousMib, Millis, TopicsPerSecond],
-    ),
-    (
-        "lite",
-        "Lite topics",
-        "One broker. Java indexes a message after it has responded, so its sends leave out part of their cost.",
-        &[MessagesPerSecond, CpuMicrosPerMessage, Millis],
-    ),
-    (
-        "quotas",
-        "Neighbours and quotas",
-        "One broker with [quotas](../operate/quotas.md) and busy neighbours.",
-        &[MessagesPerSecond, P99Micros],
-    ),
-    (
-        "archive",
-        "The archive",
-        "One broker with an [archive](../operate/backup.md) in MinIO on the same host.",
-        &[
-            CpuMicrosPerMessage,
-            P99Micros,
-            RequestsPerHour,
-            Mib,
-            MibPerSecond,
-        ],
-    ),
-    (
-        "retention",
-        "Reading from the bucket",
-        "One broker reads a compacted log from MinIO on the same host, with an empty cache.",
-        &[MibPerSecond, Kib, Mib, P99Micros, AnonymousMib, Millis],
+        ITSELF,
+        "How small a difference can be seen",
+        "Two broker groups of one binary with the recommended settings. A ratio that is no further from 1 than these shows no difference.",
+        SYNC_FIGURES,
     ),
 ];
 
 /// The families on the page about performance. All others are in the reference.
-const MAIN: [&str; 4] = ["recommended", "cloud", "waits", "laptop"];
+const MAIN: [&str; 5] = ["recommended", "full", "cloud", "waits", "laptop"];
 
-/// The chart, the main tables, and the rows of all tables in which Apache RocketMQ is better.
+/// The chart, the table for sizing, the main tables, and the rows of all tables in which Apache RocketMQ is better.
 pub(super) fn page(results: &Results) -> String {
     let chart = bars::draw(results)
         .map(|_| "![Server CPU per message, by load and system](performance.svg)\n\n");
     let mut page = chart.unwrap_or_default().to_owned();
+    page.extend(sizing::section(results));
     page.push_str(&sections(results, |family| MAIN.contains(&family)));
     let mut losses = Vec::new();
     for &(family, heading, _, figures) in SECTIONS {
@@ -242,9 +193,7 @@ fn sections(results: &Results, is_wanted: impl Fn(&str) -> bool) -> String {
     let mut parts = Vec::new();
     let mut host = String::new();
     for &(family, heading, text, figures) in SECTIONS.iter().filter(|it| is_wanted(it.0)) {
-        let mut own = rows(results, family);
-        own.retain(|row| !row.name.ends_with("at an equal rate"));
-        let Some(table) = table(&own, figures) else {
+        let Some(table) = table(&rows(results, family), figures) else {
             continue;
         };
         let chart = if family == "secured" && curves::draw(results).is_some() {
@@ -252,7 +201,10 @@ fn sections(results: &Results, is_wanted: impl Fn(&str) -> bool) -> String {
         } else {
             ""
         };
-        let method = method(results, family, &mut host);
+        let mut method = method(results, family, &mut host);
+        if table.contains(" [") {
+            method.push_str("\nA ratio is the median of those of the rounds, with its 95% confidence interval in brackets.");
+        }
         parts.push(format!(
             "## {heading}\n\n{text}\n\n{chart}{table}\n\n{method}\n\n"
         ));
@@ -264,15 +216,17 @@ fn sections(results: &Results, is_wanted: impl Fn(&str) -> bool) -> String {
 fn is_telling(row: &Row, figure: Figure) -> bool {
     match figure {
         MessagesPerSecond => row.rate.is_none(),
-        P99Micros => row.name != HIGHEST,
+        P50Micros | P99Micros => row.name != HIGHEST,
         _ => true,
     }
 }
 
-/// Contenders have a column each, unless there are too many of them.
+/// Each contender has a column.
 fn table(rows: &[&Row], figures: &[Figure]) -> Option<String> {
-    let (mut seen, all) = (BTreeSet::new(), rows.iter().flat_map(|row| &row.series));
-    let mut names: Vec<_> = all
+    let mut seen = BTreeSet::new();
+    let mut names: Vec<_> = rows
+        .iter()
+        .flat_map(|row| &row.series)
         .filter(|it| figures.iter().any(|figure| it.value(*figure).is_some()))
         .map(|it| &*it.name)
         .filter(|it| seen.insert(*it))
@@ -283,35 +237,26 @@ fn table(rows: &[&Row], figures: &[Figure]) -> Option<String> {
             .take_while(|it| !name.starts_with(it.0))
             .count()
     });
-    let (is_wide, has_ratio) = (names.len() <= 4, names.starts_with(&[OURS, JAVA]));
+    let ratio = match names[..] {
+        [OURS, JAVA, ..] => Some("Ratio to Apache"),
+        [OURS, ITSELF] => Some("Ratio"),
+        _ => None,
+    };
     let mut head = vec![String::new(); 2];
-    if is_wide {
-        head.extend(names.iter().map(|name| label(name)));
-        head.extend(has_ratio.then(|| "Ratio to Apache".to_owned()));
-    } else {
-        head.push("Measured".to_owned());
-    }
+    head.extend(names.iter().map(|name| label(name)));
+    head.extend(ratio.map(String::from));
     let rule = vec!["---".to_owned(); head.len()];
     let mut lines = vec![head, rule];
     for row in rows {
         let mut first = title(row);
         for &figure in figures {
-            let cell = |name: &str| row.of(name)?.cell(figure);
-            let named = names
-                .iter()
-                .filter_map(|name| Some(format!("{}: {}", label(name), cell(name)?)));
-            let named: Vec<_> = named.collect();
-            if !is_telling(row, figure) || named.is_empty() {
+            let cells = names.iter().map(|name| row.of(name)?.cell(figure));
+            if !is_telling(row, figure) || cells.clone().all(|it| it.is_none()) {
                 continue;
             }
+            let ratio = ratio.map(|_| row.ratio_cell(OURS, names[1], figure));
             let mut line = vec![std::mem::take(&mut first), figure.title().to_owned()];
-            if is_wide {
-                line.extend(names.iter().map(|name| cell(name).unwrap_or_default()));
-                let ratio = row.ratio(OURS, JAVA, figure).map(ratio_cell);
-                line.extend(has_ratio.then(|| ratio.unwrap_or_default()));
-            } else {
-                line.push(named.join("; "));
-            }
+            line.extend(cells.chain(ratio).map(Option::unwrap_or_default));
             lines.push(line);
         }
     }
@@ -320,15 +265,6 @@ fn table(rows: &[&Row], figures: &[Figure]) -> Option<String> {
         .map(|it| format!("| {} |", it.join(" | ")))
         .collect();
     (lines.len() > 2).then(|| lines.join("\n"))
-}
-
-/// With two decimals, a small ratio would read as zero.
-fn ratio_cell(ratio: f64) -> String {
-    if ratio > 0.0 && ratio < 0.005 {
-        "below 0.01".to_owned()
-    } else {
-        number(ratio)
-    }
 }
 
 /// Explains the empty cells of the fixed rates that the harness skips, because a system cannot safely reach them.
@@ -358,7 +294,8 @@ fn skipped_rates(rows: &[Row]) -> Vec<String> {
 
 /// Names the host only if it is not `last_host`.
 fn method(results: &Results, wanted: &str, last_host: &mut String) -> String {
-    let (mut lines, mut notes) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut notes = Vec::new();
     for (name, measured) in results.iter().filter(|(name, _)| family(name) == wanted) {
         let is_first = lines.is_empty();
         let Method {
@@ -369,7 +306,9 @@ fn method(results: &Results, wanted: &str, last_host: &mut String) -> String {
             ..
         } = &measured.method;
         let series = measured.rows.iter().flat_map(|row| &row.series);
+        let is_paired = measured.rows.iter().any(|row| row.is_paired);
         let runs = match series.map(|it| it.runs.len()).max() {
+            Some(count @ 2..) if is_paired => format!("Median and range of {count} turns"),
             Some(count @ 2..) => format!("Median and range of {count} runs"),
             _ => "One run".to_owned(),
         };

@@ -3,9 +3,8 @@
 //! **Invariant:** the consumers are connected and do not pull meanwhile, because their cost would hide the one that is
 //! measured. The runner is not optimised, so its own CPU time never counts.
 
-use crate::alone::Usage;
-use crate::idle::let_pass;
-use crate::replicated::threads::Reading;
+use crate::host::let_pass;
+use crate::host::usage::{Reading, Usage};
 use crate::results::Figure::{AnonymousMib, CpuMillis, Kib, Millis};
 use crate::results::Figures;
 use anyhow::Context as _;
@@ -56,7 +55,7 @@ fn with_servers(
     let mut readings = Vec::new();
     for server in large.members().into_iter().chain([large.name_server()]) {
         let pid = pid(large, &server)?;
-        readings.push((pid, Reading::of(pid)?));
+        readings.push((pid, Reading::of("server", pid)?));
     }
     let began = Instant::now();
     let mut peak = Usage::of(master)?.anonymous_mib;
@@ -67,7 +66,7 @@ fn with_servers(
     let mut parts: Vec<_> = calls.into_iter().flatten().collect();
     parts.push((Millis, began.elapsed().as_secs_f64() * 1e3));
     for (pid, before) in readings {
-        let threads = Reading::of(pid)?.since(&before, "");
+        let threads = Reading::of("server", pid)?.since(&before);
         parts.extend(threads.iter().map(|it| (CpuMillis, it.seconds * 1e3)));
     }
     let mut figures = Figures::from([(AnonymousMib, peak)]);

@@ -31,23 +31,8 @@ pub(in crate::suite) enum Profile {
     Release,
 }
 
-/// The release build that costs are compared with.
-pub fn baseline_binary() -> anyhow::Result<PathBuf> {
-    binary(FORMAT_2, Profile::Release)
-}
-
-/// The release build that the cost of quotas is compared with: the first that has them.
-pub fn quota_baseline_binary() -> anyhow::Result<PathBuf> {
-    binary(FORMAT_3, Profile::Release)
-}
-
-/// The release build that the cost of health reports is compared with: the last without them.
-pub fn health_baseline_binary() -> anyhow::Result<PathBuf> {
-    binary(RELEASE_0_3, Profile::Release)
-}
-
-/// The release build that the cost of the hold on the log and the record of losses is compared with.
-pub fn delivery_baseline_binary() -> anyhow::Result<PathBuf> {
+/// The release build that the benchmarks compare with.
+pub fn last_release_binary() -> anyhow::Result<PathBuf> {
     binary(RELEASE_0_4, Profile::Release)
 }
 

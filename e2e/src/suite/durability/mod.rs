@@ -23,9 +23,7 @@ use rig::{Rig, Shape};
 use rmq_testing::Flush;
 
 pub use campaign::{CampaignOptions, run_campaign};
-pub use earlier::{
-    baseline_binary, delivery_baseline_binary, health_baseline_binary, quota_baseline_binary,
-};
+pub use earlier::last_release_binary;
 pub use stall::{build_preload, hang_volume};
 
 type Play = fn() -> anyhow::Result<String>;

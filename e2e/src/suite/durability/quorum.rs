@@ -1,11 +1,10 @@
-//! Faults of a single controller, for the campaign, the suite `stalls` and the benchmarks.
+//! Faults of a single controller, for the campaign and the suite `stalls`.
 //!
 //! **Invariant:** the other controllers stay intact, so they are a majority and hold every decision.
 
-use super::rig::{Rig, Shape};
+use super::rig::Rig;
 use super::stall::{LIVE_WITHIN, Stall, Stalled, await_live, await_takeover};
 use super::volume;
-use crate::cluster::program;
 use anyhow::Context as _;
 use rmq_net::CLIENT_TIMEOUT;
 use rustix::process::Signal;
@@ -16,40 +15,13 @@ use std::time::Duration;
 pub(in crate::suite) const WATCHED: Duration = Duration::from_secs(10);
 const STATE_FILE: &str = "raft.redb";
 
-/// What is wrong with the controllers' leader.
-#[derive(Clone, Copy, Debug)]
-pub enum BadLeader {
-    Unreachable,
-    Paused,
-    Hung,
-}
-
-/// The time from a kill of the master to the next acknowledged send, on a new cluster with the default timers.
-pub fn time_failover(bad: Option<BadLeader>) -> anyhow::Result<Duration> {
-    let stall = bad.map(|bad| match bad {
-        BadLeader::Unreachable => Stall::Unreachable,
-        BadLeader::Paused => Stall::Frozen,
-        BadLeader::Hung => Stall::HungVolume,
-    });
-    let mut time = Duration::ZERO;
-    Rig::start_preloaded(&Shape::THREE.manifest_with("", ""), &program()?)?.judge(|rig| {
-        time = fail_over_beside(rig, stall)?;
-        Ok(String::new())
-    })?;
-    Ok(time)
-}
-
 /// Stalls the controllers' leader, which must cause no election, and then kills the master. Returns the time from that
 /// kill to the next acknowledged send.
-pub(in crate::suite) fn fail_over_beside(
-    rig: &Rig,
-    stall: Option<Stall>,
-) -> anyhow::Result<Duration> {
+pub(in crate::suite) fn fail_over_beside(rig: &Rig, stall: Stall) -> anyhow::Result<Duration> {
     let leader = rig.group().controllers_leader_first()?.remove(0);
     let master = rig.group().master()?;
     let epoch = newest_epoch(rig)?;
-    let fault = stall.map(|stall| Stalled::begin(rig, &leader, stall));
-    let fault = fault.transpose()?;
+    let fault = Stalled::begin(rig, &leader, stall)?;
     park_timeout(WATCHED);
     await_live(rig, CLIENT_TIMEOUT)?;
     anyhow::ensure!(
@@ -59,7 +31,7 @@ pub(in crate::suite) fn fail_over_beside(
     let moment = rig.run.shared.now();
     rig.begin_stop(&master.name, Signal::KILL)?;
     let time = await_takeover(rig, &master, moment, LIVE_WITHIN)?;
-    fault.map_or(Ok(()), Stalled::end)?;
+    fault.end()?;
     rig.restart(&master.name)?;
     Ok(time)
 }

@@ -76,15 +76,6 @@ impl Large {
         Self::start_with(size, java, Setup::default())
     }
 
-    /// The same with brokers of another build.
-    pub fn start_as(size: Size, binary: &Path) -> anyhow::Result<Self> {
-        let setup = Setup {
-            first_binary: Some(binary.to_owned()),
-            ..Setup::default()
-        };
-        Self::start_with(size, None, setup)
-    }
-
     fn start_with(size: Size, java: Option<&JavaTools>, mut setup: Setup) -> anyhow::Result<Self> {
         let mut files = getrlimit(Resource::Nofile);
         files.current = files.maximum;

@@ -1,7 +1,6 @@
 //! The suite `quotas`: official clients with default settings under every kind of quota, on every path.
 //!
-//! **Invariant:** all tests share one cluster, and a rate never makes a send or a read fail. `cargo xtask bench quotas`
-//! measures how close to its quota a client gets.
+//! **Invariant:** all tests share one cluster, and a rate never makes a send or a read fail.
 
 mod teams;
 

@@ -64,7 +64,7 @@ pub(super) fn one_bad(kind: Kind, stall: Stall) -> anyhow::Result<String> {
         })?;
         let mut time = Duration::ZERO;
         clients.through("a bad leader, and the kill", Duration::ZERO, || {
-            time = quorum::fail_over_beside(rig, Some(stall))?;
+            time = quorum::fail_over_beside(rig, stall)?;
             without_election(rig, || group.controllers_leader_first().map(drop))?;
             Ok(None)
         })?;

@@ -1,7 +1,7 @@
 //! The suite `unnoticed`: switchovers, restarts and kills under official clients with default settings.
 //!
 //! **Invariant:** all clients run through the same events on one cluster. Tests assert on counts and on
-//! order. Gaps are printed and never asserted on; `cargo xtask bench gaps` measures them.
+//! order. Gaps are printed and never asserted on; `cargo xtask bench waits` measures them.
 
 mod applications;
 pub mod events;

@@ -9,7 +9,7 @@ use anyhow::Result;
 use serde::Serialize;
 
 use super::scenario::Wake;
-use crate::compare::figures::{median, sorted};
+use crate::ratio::median;
 use crate::report::new_table;
 use crate::{Output, ScaleKind};
 
@@ -32,11 +32,11 @@ impl Samples {
     fn medians(&self) -> Medians {
         let millis = |time: fn(&Wake) -> Duration| {
             let times = self.wakes.iter().map(time);
-            median(&sorted(times.map(|time| time.as_secs_f64() * 1000.0)))
+            median(times.map(|time| time.as_secs_f64() * 1000.0))
         };
         Medians {
             count: self.count,
-            cpu_millis: median(&sorted(self.cpu_millis.iter().copied())),
+            cpu_millis: median(self.cpu_millis.iter().copied()),
             send_millis: millis(|wake| wake.send),
             next_send_millis: millis(|wake| wake.next_send),
             delivery_millis: millis(|wake| wake.delivery),

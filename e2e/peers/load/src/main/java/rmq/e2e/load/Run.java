@@ -28,7 +28,8 @@ final class Run {
     private final int number;
     private final BitSet acknowledged = new BitSet();
     private final BitSet consumed = new BitSet();
-    private final LongStream.Builder micros = LongStream.builder();
+    private final LongStream.Builder deliveryMicros = LongStream.builder();
+    private final LongStream.Builder sendMicros = LongStream.builder();
     private int sent;
     private int complete;
     private int failed;
@@ -63,11 +64,15 @@ final class Run {
             sent++;
         }
         byte[] body = ByteBuffer.wrap(BODY.clone()).putInt(number).putInt(index).putLong(due).array();
-        client.send(body, error -> answered(index, error));
+        client.send(body, error -> answered(index, due, error));
     }
 
-    private synchronized void answered(int index, Throwable error) {
+    private synchronized void answered(int index, long due, Throwable error) {
+        if (isOver) {
+            return;
+        }
         if (error == null) {
+            sendMicros.add((System.nanoTime() - due) / 1000);
             acknowledged.set(index);
             complete += consumed.get(index) ? 1 : 0;
         } else if (failed++ == 0) {
@@ -85,7 +90,7 @@ final class Run {
         int index = fields.getInt();
         if (!consumed.get(index)) {
             consumed.set(index);
-            micros.add((System.nanoTime() - fields.getLong()) / 1000);
+            deliveryMicros.add((System.nanoTime() - fields.getLong()) / 1000);
             complete += acknowledged.get(index) ? 1 : 0;
             notifyAll();
         }
@@ -106,12 +111,15 @@ final class Run {
 
     private synchronized String report(double seconds) {
         isOver = true;
-        long[] sorted = micros.build().sorted().toArray();
-        int count = sorted.length;
-        String latencies = count == 0 ? "" : String.format(Locale.ROOT,
-            ",\"latency_micros\":{\"p50\":%d,\"p99\":%d,\"p999\":%d,\"max\":%d}",
-            sorted[count / 2], sorted[(int) (count * 0.99)], sorted[(int) (count * 0.999)], sorted[count - 1]);
+        String latencies = field("latency_micros", deliveryMicros) + field("send_micros", sendMicros);
         return String.format(Locale.ROOT, "{\"seconds\":%f,\"messages\":%d,\"unanswered\":%d,\"unconsumed\":%d%s}",
             seconds, complete, sent - acknowledged.cardinality(), acknowledged.cardinality() - complete, latencies);
+    }
+
+    private static String field(String name, LongStream.Builder micros) {
+        long[] sorted = micros.build().sorted().toArray();
+        int count = sorted.length;
+        return count == 0 ? "" : String.format(Locale.ROOT, ",\"%s\":{\"p50\":%d,\"p99\":%d,\"p999\":%d,\"max\":%d}", name,
+            sorted[count / 2], sorted[(int) (count * 0.99)], sorted[(int) (count * 0.999)], sorted[count - 1]);
     }
 }

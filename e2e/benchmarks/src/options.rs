@@ -80,11 +80,12 @@ pub(crate) enum Output {
     Json,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Ordered as they are measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rate {
+    Highest,
     /// Messages a second; 0 is idle.
     Fixed(u32),
-    Highest,
 }
 
 impl Options {

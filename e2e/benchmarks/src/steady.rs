@@ -74,18 +74,13 @@ pub(crate) fn measure(plan: &Plan, options: &Options, record: &mut Record) -> an
     }
     let mut highest = Row::default();
     for load in loads {
-        let mut able: Vec<_> = contenders
-            .iter_mut()
-            .filter(|it| can_take(it.system(), load, &highest))
-            .collect();
-        if able.is_empty() {
-            eprintln!(
-                "{}: skipped, because it is too near every system's highest rate",
-                load.name()
-            );
-            continue;
+        // The rates rise, so a system that cannot take this one is no longer needed.
+        contenders.retain(|it| can_take(it.system(), load, &highest));
+        if contenders.is_empty() {
+            eprintln!("{} is too near every system's highest rate", load.name());
+            break;
         }
-        let mut row = take_turns(load, &mut able, options)?;
+        let mut row = take_turns(load, &mut contenders, options)?;
         judge(&mut row, plan, load);
         record.report(&row)?;
         if load == Load::Clients(Rate::Highest) {
@@ -95,21 +90,13 @@ pub(crate) fn measure(plan: &Plan, options: &Options, record: &mut Record) -> an
     Ok(())
 }
 
-/// An idle floor has nothing to do.
 fn can_take(system: System, load: Load, highest: &Row) -> bool {
     let reached = highest.value(system.name(), Figure::MessagesPerSecond);
-    match load.fixed_rate() {
-        Some(0) => system != System::Floor,
-        Some(rate) => reached.is_none_or(|it| f64::from(rate) <= it * SHARE_MAX),
-        None => true,
-    }
+    let rates = load.fixed_rate().zip(reached);
+    rates.is_none_or(|(offered, reached)| f64::from(offered) <= reached * SHARE_MAX)
 }
 
-fn take_turns(
-    load: Load,
-    contenders: &mut [&mut Contender],
-    options: &Options,
-) -> anyhow::Result<Row> {
+fn take_turns(load: Load, contenders: &mut [Contender], options: &Options) -> anyhow::Result<Row> {
     for contender in contenders.iter_mut() {
         // Another load takes other paths, which a JVM may have to compile.
         contender.warm_up(load, options.jvm_warmup / 4)?;

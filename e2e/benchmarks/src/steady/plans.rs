@@ -1,6 +1,6 @@
 //! The scenarios of steady load as data: their settings, systems, loads and goals.
 //!
-//! **Invariant:** the highest rate comes first among the rates, because it decides who is offered the others.
+//! **Invariant:** the highest rate comes first, because it decides who is offered the others. Those then rise.
 
 use super::{Load, Shape};
 use crate::goals::Goal;
@@ -36,7 +36,7 @@ impl Plan {
     pub(super) fn loads(&self, options: &Options) -> anyhow::Result<Vec<Load>> {
         if self.setup.clients.is_some() {
             let mut rates = options.rates.as_deref().unwrap_or(self.rates).to_vec();
-            rates.sort_by_key(|rate| *rate != Highest);
+            rates.sort_unstable();
             return Ok(rates.into_iter().map(Load::Clients).collect());
         }
         let is_chosen = |shape: &&Shape| {
@@ -79,7 +79,7 @@ const GROUP: Plan = Plan {
     },
     systems: &[Ours, Java, Release, Floor],
     further_systems: &[Itself],
-    rates: &[Fixed(5000), Fixed(500), Fixed(0)],
+    rates: &[Fixed(0), Fixed(500), Fixed(5000)],
     warm_up_rate: Some(5000),
     shapes: &[],
     goals: cheaper_than_the_others,
@@ -93,7 +93,7 @@ const RECOMMENDED: Plan = Plan {
         io_threads: Some(4),
         ..GROUP.setup
     },
-    rates: &[Highest, Fixed(2500), Fixed(500)],
+    rates: &[Highest, Fixed(500), Fixed(2500)],
     warm_up_rate: Some(2500),
     goals: |rate| match rate {
         Some(2500) => vec![
@@ -124,7 +124,7 @@ const CLOUD: Plan = Plan {
     },
     systems: &[Ours, Java, Release],
     further_systems: &[Itself, Floor],
-    rates: &[Fixed(2500), Fixed(500)],
+    rates: &[Fixed(500), Fixed(2500)],
     goals: cheaper_than_the_others,
     ..RECOMMENDED
 };
@@ -137,7 +137,7 @@ const PROXIED: Plan = Plan {
         ..GROUP.setup
     },
     systems: &[Ours, Java, Release],
-    rates: &[Highest, Fixed(600), Fixed(200)],
+    rates: &[Highest, Fixed(200), Fixed(600)],
     warm_up_rate: Some(600),
     goals: |rate| match rate {
         Some(600) => vec![Cpu.goal(0.8, RELEASE), Cpu.goal(1.0, JAVA)],
@@ -255,7 +255,7 @@ mod tests {
             let loads = plan.loads(&Options::parse_from(line.split(' ')));
             loads.map(|all| all.into_iter().map(Load::name).collect::<Vec<_>>())
         };
-        let rates = names(&RECOMMENDED, "bench --rates 0,1500,highest").unwrap();
+        let rates = names(&RECOMMENDED, "bench --rates 1500,0,highest").unwrap();
         assert_eq!(rates, ["highest rate", "idle", "1,500 messages/s"]);
         assert_eq!(
             names(&FULL, "bench --shapes MiB").unwrap(),

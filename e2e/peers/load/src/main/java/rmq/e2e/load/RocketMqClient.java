@@ -27,9 +27,10 @@ final class RocketMqClient implements Client {
         RPCHook signer = settings.isSecured() ? secure(settings) : null;
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(GROUP, signer);
         producer = new DefaultMQProducer(GROUP, signer);
+        // This covers route queries, the first of which a cold JVM may not finish in time. It does not cover sends.
+        consumer.setMqClientApiTimeout(TIMEOUT_MILLIS);
+        producer.setMqClientApiTimeout(TIMEOUT_MILLIS);
         if (settings.isSecured()) {
-            consumer.setMqClientApiTimeout(TIMEOUT_MILLIS);
-            producer.setMqClientApiTimeout(TIMEOUT_MILLIS);
             producer.setSendMsgTimeout(TIMEOUT_MILLIS);
             // The listener takes what a pull returned at once, as a poll of Kafka does.
             consumer.setConsumeMessageBatchMaxSize(consumer.getPullBatchSize());

@@ -136,7 +136,7 @@ fn judge_queue(queue: Queue, promised: &[&Message], stored: &[Seen]) -> Result<(
             Stage::Open(_) | Stage::Due => {}
         }
     }
-    for fault in history::judge_queues(&history, stored).0 {
+    for fault in history::all_faults_of_queues(&history, stored) {
         let text = || format!("{:?}: {fault}", queue.source);
         let what = match &fault {
             history::Fault::Misplaced(it) => Some(&it.what),

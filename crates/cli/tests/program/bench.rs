@@ -102,13 +102,9 @@ fn bench_refuses_the_options_of_pulls_for_pops() {
 
 #[test]
 fn bench_expire_sees_every_unacknowledged_message_come_back() {
+    // All must be popped within the invisible time, also on a busy host.
     let broker = Broker::start();
-    // A time in which not all were popped is a failure that asks for a longer one.
-    let output = ["1s", "5s", "30s"]
-        .iter()
-        .map(|time| broker.bench(&format!("expire -c 1 -q 1 --fill 8 --invisible {time}")))
-        .find(|output| !String::from_utf8_lossy(&output.stderr).contains("longer --invisible"));
-    let expiry = document(&output.expect("the messages were never all popped"));
+    let expiry = document(&broker.bench("expire -c 1 -q 1 --fill 8 --invisible 15s"));
     assert_eq!([&expiry["messages"], &expiry["came_back"]], [8, 8]);
 }
 

@@ -4,8 +4,9 @@
 //! pop, and gets the proxy's copy. The copy follows the brokers, because the client's changes may pass through other
 //! proxies, and because this one may have restarted.
 //!
-//! **Invariant:** while a whole set is sent or read, no other change of that client passes this proxy. There are at
-//! most `max` copies; a client beyond that is served without one.
+//! **Invariant:** while a whole set is sent or read, no other change of that client passes this proxy. A partial
+//! change also waits for masters that are late with a whole set, because a broker may serve requests in any order.
+//! There are at most `max` copies; a client beyond that is served without one.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use rmq_protocol::body::{LiteAction, LiteClientInfo, LiteSubscription, LiteSubsc
 use rmq_protocol::header::{GetLiteClientInfo, NotifyUnsubscribeLite};
 use rmq_protocol::remoting::{Command, request_code, response_code};
 use rmq_types::Moment;
-use tokio::sync::RwLock;
+use tokio::sync::{RwLock, oneshot};
 
 use super::members::telling;
 use crate::access::Caller;
@@ -48,6 +49,8 @@ pub(crate) struct Subscriber {
     set: Mutex<LiteSet>,
     /// Shared by partial changes, and exclusive for whole sets.
     gate: RwLock<()>,
+    /// Shared by the requests for whole sets, which may outlast the client's call.
+    unanswered_sets: Arc<RwLock<()>>,
 }
 
 #[derive(Debug)]
@@ -88,6 +91,7 @@ impl Subscribers {
             terms: terms.clone(),
             set: Mutex::default(),
             gate: RwLock::default(),
+            unanswered_sets: Arc::default(),
         });
         if table.len() < self.max {
             let entry = Entry {
@@ -173,7 +177,7 @@ pub(super) async fn sync(
 impl Proxy {
     /// Makes a change at every readable broker. A group without a master gets it from the copy later.
     async fn subscribe(
-        &self,
+        self: &Arc<Self>,
         caller: &Caller,
         subscriber: &Subscriber,
         mut change: LiteSubscription,
@@ -198,7 +202,7 @@ impl Proxy {
             (subscriber.set.lock()).amend(&mut change.lite_topic_set, self.steady());
         }
         let masters = route.readers().map(|(_, addr)| addr).collect();
-        let answers = self.send_change(caller, &change, masters).await;
+        let answers = self.send_change(caller, subscriber, &change, masters).await;
         // A client drops a partial change that failed, but its whole set is true in any case.
         let is_accepted = if is_whole {
             answers.iter().any(Result::is_ok)
@@ -216,15 +220,25 @@ impl Proxy {
     /// Java's client sends its whole set while it starts, and never receives if that takes a second. So a master that
     /// hangs does not hold up a whole set: it asks for the set at the next pop, and clients repeat theirs.
     async fn send_change(
-        &self,
+        self: &Arc<Self>,
         caller: &Caller,
+        subscriber: &Subscriber,
         change: &LiteSubscription,
         masters: Vec<&str>,
     ) -> Vec<Result<Command, Refusal>> {
-        let cmd = control(caller, change);
-        let ask = |addr| self.cluster.ask_of(&change.topic, addr, cmd.clone());
-        let mut round = self.cluster.asker.at_once(masters, ask);
         let is_repeated = change.action == LiteAction::CompleteAdd;
+        if !is_repeated {
+            drop(subscriber.unanswered_sets.write().await);
+        }
+        let cmd = &control(caller, change);
+        let ask = |addr| async move {
+            if is_repeated {
+                self.send_set(subscriber, addr, cmd.clone()).await
+            } else {
+                self.cluster.ask_of(&change.topic, addr, cmd.clone()).await
+            }
+        };
+        let mut round = self.cluster.asker.at_once(masters, ask);
         // The set of a client that starts has no name that a master must accept.
         if is_repeated && change.lite_topic_set.is_empty() {
             round.have_enough();
@@ -237,6 +251,26 @@ impl Proxy {
             answers.push(answer);
         }
         answers
+    }
+
+    /// Sends a whole set to one master. The request counts as unanswered until it ends, even if the caller stops waiting.
+    async fn send_set(
+        self: &Arc<Self>,
+        subscriber: &Subscriber,
+        addr: &str,
+        cmd: Command,
+    ) -> Result<Command, Refusal> {
+        let unanswered = Arc::clone(&subscriber.unanswered_sets).read_owned().await;
+        let proxy = Arc::clone(self);
+        let topic = subscriber.terms.parent.clone();
+        let addr = addr.to_owned();
+        let (sender, receiver) = oneshot::channel();
+        self.tasks.spawn(async move {
+            let _ = sender.send(proxy.cluster.ask_of(&topic, &addr, cmd).await);
+            drop(unanswered);
+        });
+        let stopped = |_| Err(Refusal::internal("the proxy is shutting down"));
+        receiver.await.unwrap_or_else(stopped)
     }
 
     /// Gives a client's set to the master at `addr`, which has asked for it.
@@ -324,7 +358,11 @@ impl Proxy {
 
     /// Removes the subscriptions of a client that has ended, if its group is a lite group. A client that is merely
     /// silent may have moved to another proxy, so its subscriptions are left to the brokers' timeout.
-    pub(super) async fn unsubscribe(&self, caller: &Caller, owner: &Owner) -> Result<(), Refusal> {
+    pub(super) async fn unsubscribe(
+        self: &Arc<Self>,
+        caller: &Caller,
+        owner: &Owner,
+    ) -> Result<(), Refusal> {
         let terms = self.cluster.group(&owner.group, &[]).await?;
         let Some(terms) = &terms.lite else {
             return Ok(());

@@ -10,7 +10,7 @@ use rmq_proxy::proto::v2::LiteSubscriptionAction::{CompleteAdd, PartialAdd, Part
 use rmq_proxy::proto::v2::offset_option::OffsetType;
 use rmq_proxy::proto::v2::telemetry_command::Command as Told;
 use rmq_proxy::proto::v2::{self, ClientType, Code, settings::PubSub};
-use rmq_testing::soon;
+use rmq_testing::{eventually, soon};
 use tonic::Streaming;
 
 use crate::common::{
@@ -327,8 +327,21 @@ async fn the_empty_set_of_a_starting_client_does_not_wait_while_every_master_is_
     assert_eq!(pop(&stage, &[]).await.code(), Code::MessageNotFound);
     stage.fake.set(|state| state.frozen.extend([A, B]));
     assert_eq!(soon(sync(&stage, change(CompleteAdd, &[]))).await, Code::Ok);
-    stage.fake.set(|state| state.frozen.clear());
+}
+
+#[tokio::test]
+async fn a_whole_set_that_a_master_applies_late_does_not_undo_the_next_change() {
+    let stage = stage().await;
+    assert_eq!(pop(&stage, &[]).await.code(), Code::MessageNotFound);
+    let late = (request_code::LITE_SUBSCRIPTION_CTL, A);
+    stage.fake.set(|state| state.next_is_late = Some(late));
+    assert_eq!(sync(&stage, change(CompleteAdd, &[])).await, Code::Ok);
     assert_eq!(sync(&stage, change(PartialAdd, &["x"])).await, Code::Ok);
+    eventually("the master has served the whole set", async || {
+        stage.fake.state().served_late == 1
+    })
+    .await;
+    assert_eq!(set_at(&stage, A), ["x"]);
     assert_eq!(pop(&stage, &[("x", 0)]).await.messages.len(), 1);
 }
 

@@ -132,6 +132,10 @@ pub(crate) struct State {
     pub down: Vec<String>,
     /// Addresses that never respond. No deadline applies, so a proxy that waits for one fails its test.
     pub frozen: Vec<&'static str>,
+    /// The next request of this code to this address is served a second late, even if nobody waits for it any more.
+    pub next_is_late: Option<(i32, &'static str)>,
+    /// How many such requests have been served.
+    pub served_late: usize,
     /// The codes of the requests that went there.
     pub unanswered: Vec<i32>,
     /// Remoting clients' requests go over sockets, to brokers that the test listens for.
@@ -559,6 +563,18 @@ impl Upstream for Fake {
             if self.state().frozen.contains(&addr) {
                 self.set(|state| state.unanswered.push(code));
                 return std::future::pending().await;
+            }
+            let mut late = None;
+            self.set(|state| late = state.next_is_late.take_if(|it| *it == (code, addr)));
+            if let Some((_, addr)) = late {
+                let fake = self.own.upgrade().unwrap();
+                let serving = tokio::spawn(async move {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                    let answer = fake.answer(addr, cmd).await;
+                    fake.set(|state| state.served_late += 1);
+                    answer
+                });
+                return Ok(serving.await.unwrap());
             }
             if code == req::GET_BROKER_CLUSTER_INFO && self.state().empty_name_server == Some(addr)
             {

@@ -101,7 +101,9 @@ fn measure(options: &[&str]) -> anyhow::Result<bool> {
         .iter()
         .any(|it| ["--list", "--help", "-h"].contains(it));
     if !only_asks && std::env::var_os("ROCKETMQ_BIN").is_none() {
-        anyhow::ensure!(cargo(&["build", "--release"])?, "the release build failed");
+        // As in the image and for the last release: without the features that only tests need.
+        let is_built = cargo(&["build", "--release", "--package=rocketmq"])?;
+        anyhow::ensure!(is_built, "the release build failed");
     }
     let met = cargo(
         &[

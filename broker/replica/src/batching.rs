@@ -1,16 +1,17 @@
 //! When new bytes wait for more, because a transfer costs both brokers about the same however small it is.
 //!
-//! They wait in two cases. A near replica gets a small transfer once it has acknowledged the previous one. A spare
-//! replica, which the quorum does without, gets one every [`WAIT_MILLIS_MAX`]. Replicas are ranked by who acknowledged
-//! the most, and who did so first, so the spare one takes over from a replica that is late. With sync flush a round trip
-//! includes a flush. Slow ones vary too much to rely on one replica, so only a near replica makes another one spare.
+//! They wait in three cases. While the master's own flush waits for more, its transfers do too. A near replica gets a
+//! small transfer once it has acknowledged the previous one. A spare replica, which the quorum does without, gets one
+//! every [`WAIT_MILLIS_MAX`]. Replicas are ranked by who acknowledged the most, and who did so first, so the spare one
+//! takes over from a replica that is late. With sync flush a round trip includes a flush. Slow ones vary too much to rely
+//! on one replica, so only a near replica makes another one spare.
 //!
 //! **Invariant:** this decides only when bytes are sent, never what counts as acknowledged. Nothing waits for longer
 //! than [`WAIT_MILLIS_MAX`], and nothing waits where a failover would lose it.
 
 use std::cmp::Reverse;
 
-use rmq_types::{BrokerId, Moment};
+use rmq_types::{BrokerId, CommitLogOffset, Moment};
 
 use crate::{AckRule, LinkId, Master, follower::Follower};
 
@@ -25,6 +26,11 @@ impl Master {
     /// Lets nothing wait from now on, so that any member can take over from a master that stops.
     pub fn stop_batching(&mut self) {
         self.batches = false;
+    }
+
+    /// Says where the bytes begin whose flush on this master waits for more, if it does.
+    pub fn note_forming_batch(&mut self, start: Option<CommitLogOffset>) {
+        self.forming_batch = start;
     }
 
     /// When to ask [`Master::next_transfer`] again after it gave nothing, unless the log grows or the replica
@@ -58,7 +64,11 @@ impl Master {
             && now.since(follower.sent_at) < WAIT_MILLIS_MAX;
         let answers_soon =
             follower.is_near && follower.awaited_since.is_some() && !follower.is_late(now);
-        may_wait && ((answers_soon && unsent < SMALL_BYTES) || self.is_spare(now, follower))
+        let lacks_only_batch = self.forming_batch.is_some_and(|it| follower.sent >= it);
+        may_wait
+            && (lacks_only_batch
+                || (answers_soon && unsent < SMALL_BYTES)
+                || self.is_spare(now, follower))
     }
 
     /// Whether punctual replicas that rank above this one satisfy the rule in every set that may be in force.

@@ -224,6 +224,8 @@ pub struct Master {
     pub(crate) epoch_stored: bool,
     /// Bytes may wait for more.
     pub(crate) batches: bool,
+    /// Where the bytes begin whose flush on this master waits for more.
+    pub(crate) forming_batch: Option<CommitLogOffset>,
     #[cfg(debug_assertions)]
     checked: Option<invariants::Checked>,
 }
@@ -261,6 +263,7 @@ impl Master {
             deposed: false,
             epoch_stored: true,
             batches: true,
+            forming_batch: None,
             #[cfg(debug_assertions)]
             checked: None,
             epochs,

@@ -176,6 +176,7 @@ settings! {
     Restart mapped_file_size_consume_queue: Int<20, 600_000_000> = int(6_000_000), "mappedFileSizeConsumeQueue", "Size of a consume queue file in bytes.";
     Restart flush_disk_type: FlushDiskType = FlushDiskType::Async, "flushDiskType", "Whether a send is acknowledged before or after its message is flushed to disk.";
     Live flush_interval_commit_log: Millis = int(500), "flushIntervalCommitLog", "Milliseconds between flushes with ASYNC_FLUSH.";
+    Live sync_flush_max_delay: Int<0, 10> = int(2), "syncFlushMaxDelayMillis", "The longest that a flush waits for more messages with SYNC_FLUSH, which it does only under a steady load; 0 for never.";
     Live sync_flush_timeout: Millis = int(5000), "syncFlushTimeout", "Milliseconds that a send waits for its flush.";
     Live append_busy_timeout: Millis = int(1000), "osPageCacheBusyTimeOutMills", "Milliseconds that one append may take before other sends are refused.";
     Live delete_when: String = "04".to_owned(), "deleteWhen", "Hours of the day, in local time, at which expired files are deleted.";

@@ -24,5 +24,6 @@ pub(crate) fn of_store(settings: &Settings) -> Result<Tuning, String> {
             ..ReadLimits::default()
         },
         flush_interval: Duration::from_millis(settings.flush_interval_commit_log.get() as u64),
+        flush_delay_max: Duration::from_millis(settings.sync_flush_max_delay.get() as u64),
     })
 }

@@ -171,7 +171,7 @@ impl Appender {
         if needed > self.segment.ready() {
             let ahead = needed.max(self.writer.at() as u64 + core.options.prepare_bytes / CATCH_UP);
             self.segment
-                .prepare(self.writer.at() as u64, ahead, &core.disk)
+                .prepare_for_append(self.writer.at() as u64, ahead, &core.disk)
                 .map_err(|error| refused(core, &error))?;
         }
         Ok(())
@@ -182,7 +182,7 @@ impl Appender {
     pub(crate) fn roll(&mut self, core: &Core, filler: &[u8]) -> Result<(), AppendError> {
         let at = self.writer.at() as u64;
         self.segment
-            .prepare(at, at + filler.len() as u64, &core.disk)
+            .prepare_for_append(at, at + filler.len() as u64, &core.disk)
             .map_err(|error| refused(core, &error))?;
         let (next, writer) = core
             .next_segment(self.segment.end())
@@ -641,6 +641,7 @@ fn write_group(
     core.last_stored_at.store(now.millis(), Ordering::Relaxed);
     let end = appender.at();
     core.advance_end(end);
+    core.batch.add(group.len());
     Some(Written {
         start,
         end,

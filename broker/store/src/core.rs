@@ -23,6 +23,7 @@ use crate::{
     cold::ColdLog,
     error::AppendError,
     flush_timer::FlushTimer,
+    gather::Batch,
     health::Health,
     held::{Arrived, Held},
     holds::Holds,
@@ -77,6 +78,7 @@ pub(crate) struct Core {
     pub(crate) integrity: Integrity,
     pub(crate) health: Health,
     pub(crate) flush_timer: FlushTimer,
+    pub(crate) batch: Batch,
     pub(crate) holds: Holds,
     pub(crate) cold: ColdLog,
     /// Behind the last record.
@@ -167,6 +169,7 @@ impl Core {
             integrity: parts.integrity,
             health: Health::default(),
             flush_timer: FlushTimer::default(),
+            batch: Batch::default(),
             holds: Holds::default(),
             cold: ColdLog::default(),
             log_end: AtomicU64::new(parts.log_end),
@@ -309,7 +312,9 @@ impl Core {
     /// After a round of appends that ended at `end`.
     pub(crate) fn appended(&self, end: u64) {
         notify::deliver(self);
-        self.listener().appended(CommitLogOffset::new(end));
+        if !self.batch.is_forming() {
+            self.listener().appended(CommitLogOffset::new(end));
+        }
         self.wake_threads_at(end);
     }
 
@@ -317,6 +322,7 @@ impl Core {
     pub(crate) fn wake_threads_at(&self, end: u64) {
         fence(Ordering::SeqCst);
         self.bells().into_iter().for_each(|bell| bell.reached(end));
+        self.batch.wake_if_complete();
     }
 
     /// After a cut: the threads wait for offsets of the log as it was.

@@ -32,6 +32,11 @@ struct Flushes {
 pub(crate) struct FlushTimer(Mutex<Flushes>);
 
 impl FlushTimer {
+    /// How many flushes have finished.
+    pub(crate) fn count(&self) -> u64 {
+        self.0.lock().finished.count
+    }
+
     pub(crate) fn time<T>(&self, flush: impl FnOnce() -> T) -> T {
         let began = Instant::now();
         {

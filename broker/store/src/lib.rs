@@ -9,8 +9,8 @@
 //! while a write marks only the blocks that it changed.
 //!
 //! With async flush the log is flushed in small steps, behind the folio that is being written. With sync flush zeros
-//! are written and forced to the disk ahead of the records, so that the flush of a group changes no metadata of the
-//! file.
+//! are written and forced to the disk ahead of the records, so that a small flush changes no metadata of the file. A
+//! flush may also wait briefly for more messages.
 //!
 //! A replica's log takes whole records only: the beginning of one waits in memory for its rest. The truncation offset
 //! is checkpointed before data is deleted, and recovery finishes an interrupted truncation.
@@ -32,6 +32,7 @@ mod expire;
 mod extent;
 mod flush_timer;
 mod folder;
+mod gather;
 mod health;
 mod held;
 mod holds;

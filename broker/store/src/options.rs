@@ -67,6 +67,8 @@ pub struct StoreOptions {
     pub queue_file_units: u32,
     /// When to flush.
     pub flush: FlushMode,
+    /// The longest that a flush of [`FlushMode::Sync`] waits for more messages; zero for never.
+    pub flush_delay_max: Duration,
     /// Longest time between two writes of consume queues and checkpoint.
     pub queue_flush_interval: Duration,
     /// Longest message body.
@@ -129,6 +131,7 @@ impl StoreOptions {
             flush: FlushMode::Async {
                 interval: Duration::from_millis(500),
             },
+            flush_delay_max: Duration::from_millis(2),
             queue_flush_interval: Duration::from_secs(5),
             message_bytes_max: limits::BODY_BYTES_MAX,
             store_host,
@@ -194,7 +197,8 @@ pub trait StoreListener: Send + Sync {
     /// A record has deleted a light queue, on a master or a replica. A later message may have created
     /// the queue again by now. Not called for the records that a start replays.
     fn light_queue_deleted(&self, _name: &str) {}
-    /// The log has grown to `end`, in memory; once for each group of appends or part of a master's log.
+    /// The log has grown to `end`, in memory; once for each group of appends or part of a master's log. While a flush
+    /// waits for more messages, the call comes when that wait ends.
     fn appended(&self, _end: CommitLogOffset) {}
     /// Everything below `upto` is on the disk. If calls overlap, the highest offset counts.
     fn durable(&self, upto: CommitLogOffset);

@@ -38,6 +38,8 @@ pub struct LogBounds {
     pub last_file: CommitLogOffset,
     /// Behind the last byte; inside a record where a master has sent part of one.
     pub end: CommitLogOffset,
+    /// While a flush waits for more messages: where its batch begins.
+    pub forming_batch: Option<CommitLogOffset>,
 }
 
 /// Bytes of the log; holds their file's mapping alive. Bytes that are not in memory are read from the
@@ -55,6 +57,8 @@ pub(crate) fn bounds(core: &Core) -> LogBounds {
         min: CommitLogOffset::new(first),
         last_file: CommitLogOffset::new(last),
         end: CommitLogOffset::new(end),
+        forming_batch: (core.batch.is_forming())
+            .then(|| CommitLogOffset::new(core.durable.load(Ordering::Acquire))),
     }
 }
 

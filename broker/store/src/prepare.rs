@@ -4,7 +4,8 @@
 //! **Invariant:** an append meets a page that was never touched only when it has caught up with this
 //! thread; then it makes the pages itself. What is made ahead follows the pace of the appends.
 //! With sync flush, zeros are written and forced to the disk ahead: the flush of a group then changes
-//! no metadata and waits for no journal.
+//! no metadata and waits for no journal. While flushes are large, only disk space is taken ahead, because writing
+//! every byte twice would cost more than the journal does.
 
 use std::{
     io,
@@ -45,6 +46,9 @@ const PACE_MILLIS: u64 = 100;
 /// Appends after which as much is made ready again. Megabytes at once take a core for tens of
 /// milliseconds, in all members of a group at the same moment, since their logs are the same.
 const TOP_UP: u64 = 2 * PREPARE_STEP;
+/// From this average size of a flush on, no zeros are written ahead with sync flush. A cloud volume transfers this
+/// much in about the time that it needs for the journal.
+const LARGE_FLUSH: u64 = 256 * 1024;
 
 /// The loop of the thread.
 pub(crate) fn run(core: &Core, stop: &Stop) {
@@ -52,7 +56,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
         below: 0,
         all_at: Instant::now(),
     };
-    let mut pace = Pace::new(core.end(), Instant::now());
+    let mut pace = Pace::new(Progress::of(core));
     let mut disk_seen = Instant::now();
     while !stop.is_set() {
         if disk_seen.elapsed() >= Duration::from_secs(1) {
@@ -61,9 +65,11 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
         }
         // Read first: this round says nothing about an append that finds the disk full further on.
         let was_full = core.refuses(NO_SPACE);
-        let end = core.end();
-        let ahead = pace.ahead(end, Instant::now(), core.options.prepare_bytes);
-        if let Err(error) = prepare(core, end, ahead) {
+        let progress = Progress::of(core);
+        let end = progress.end;
+        let ahead = pace.ahead(progress, core.options.prepare_bytes);
+        let makes_pages = core.options.flush != FlushMode::Sync || !pace.has_large_flushes;
+        if let Err(error) = prepare(core, end, ahead, makes_pages) {
             if storage::is_full(&error) {
                 core.note_full();
             } else {
@@ -90,8 +96,9 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
     }
 }
 
-/// Makes pages ready ahead of the writer, in this file and the next, and takes disk space further ahead.
-fn prepare(core: &Core, end: u64, ahead: u64) -> io::Result<()> {
+/// Takes disk space ahead of the writer, in this file and the next. With `makes_pages`, it also makes the nearer pages
+/// ready.
+fn prepare(core: &Core, end: u64, ahead: u64, makes_pages: bool) -> io::Result<()> {
     let Some(segment) = core.chain.find(end) else {
         return Ok(());
     };
@@ -100,6 +107,7 @@ fn prepare(core: &Core, end: u64, ahead: u64) -> io::Result<()> {
     let pages = from + ahead.min(SETTLE_STEP.saturating_add(end.saturating_mul(8)));
     // Whole steps, each of which the page cache keeps as one block.
     let pages = pages.next_multiple_of(PREPARE_STEP.min(core.options.prepare_bytes.max(1)));
+    let pages = if makes_pages { pages } else { from };
     let space = from + ahead * SPACE_AHEAD;
     // In large pieces, however little is topped up: each is an entry of the file system's journal.
     let space = space - space % core.options.prepare_bytes.max(1);
@@ -162,26 +170,56 @@ fn step(core: &Core, segment: &Segment, from: u64, upto: u64) -> io::Result<()> 
     Ok(())
 }
 
+/// How far the log has come at a moment.
+#[derive(Clone, Copy)]
+struct Progress {
+    at: Instant,
+    end: u64,
+    flushes: u64,
+}
+
+impl Progress {
+    fn of(core: &Core) -> Self {
+        Self {
+            at: Instant::now(),
+            end: core.end(),
+            flushes: core.flush_timer.count(),
+        }
+    }
+}
+
 /// How fast the log grows.
 struct Pace {
-    end: u64,
-    at: Instant,
+    since: Progress,
     ahead: u64,
+    has_large_flushes: bool,
 }
 
 impl Pace {
-    fn new(end: u64, at: Instant) -> Self {
-        Self { end, at, ahead: 0 }
+    fn new(since: Progress) -> Self {
+        Self {
+            since,
+            ahead: 0,
+            has_large_flushes: false,
+        }
     }
 
-    /// Bytes to make ready ahead of `end`: at least `least`. Grows at once, and shrinks by at most half
+    /// Bytes to make ready ahead of the writer: at least `least`. Grows at once, and shrinks by at most half
     /// in a second.
-    fn ahead(&mut self, end: u64, now: Instant, least: u64) -> u64 {
-        let millis = now.duration_since(self.at).as_millis() as u64;
+    fn ahead(&mut self, now: Progress, least: u64) -> u64 {
+        let millis = now.at.duration_since(self.since.at).as_millis() as u64;
         if millis >= PACE_MILLIS {
-            let wanted = end.saturating_sub(self.end).saturating_mul(AHEAD_MILLIS) / millis;
-            let kept = self.ahead - self.ahead / 2 * millis.min(1000) / 1000;
-            (self.end, self.at) = (end, now);
+            let grown = now.end.saturating_sub(self.since.end);
+            let wanted = grown.saturating_mul(AHEAD_MILLIS) / millis;
+            // Otherwise the end of large flushes would be followed by as many zeros as they would have needed.
+            let kept = if self.has_large_flushes {
+                0
+            } else {
+                self.ahead - self.ahead / 2 * millis.min(1000) / 1000
+            };
+            self.has_large_flushes =
+                grown / (now.flushes - self.since.flushes).max(1) >= LARGE_FLUSH;
+            self.since = now;
             self.ahead = wanted.max(kept).min(AHEAD_MAX);
         }
         self.ahead.max(least)
@@ -228,27 +266,67 @@ impl Released {
 mod tests {
     use super::*;
 
+    fn progress(start: Instant, millis: u64, end: u64) -> Progress {
+        Progress {
+            at: start + Duration::from_millis(millis),
+            end,
+            flushes: 0,
+        }
+    }
+
     #[test]
     fn what_is_made_ahead_grows_with_the_pace_and_stays_within_bounds() {
         let start = Instant::now();
-        let second = |count| start + Duration::from_secs(count);
-        let mut pace = Pace::new(0, start);
-        assert_eq!(pace.ahead(0, second(1), 1024), 1024);
-        assert_eq!(pace.ahead(u64::MAX / 2, second(2), 1024), AHEAD_MAX);
-        let at_rest = (3..64).map(|count| pace.ahead(u64::MAX / 2, second(count), 1024));
-        let at_rest: Vec<_> = at_rest.collect();
+        let mut pace = Pace::new(progress(start, 0, 0));
+        let mut ahead = |second: u64, end| {
+            let now = progress(start, second * 1000, end);
+            pace.ahead(
+                Progress {
+                    flushes: end.max(pace.since.flushes),
+                    ..now
+                },
+                1024,
+            )
+        };
+        assert_eq!(ahead(1, 0), 1024);
+        assert_eq!(ahead(2, u64::MAX / 2), AHEAD_MAX);
+        let at_rest: Vec<_> = (3..64).map(|second| ahead(second, u64::MAX / 2)).collect();
         assert_eq!(at_rest[0], AHEAD_MAX / 2);
         assert_eq!(at_rest.last(), Some(&1024));
-        let cut = pace.ahead(0, second(64), 1024);
-        assert_eq!(cut, 1024, "a log that was cut is no pace");
+        assert_eq!(ahead(64, 0), 1024, "a log that was cut is no pace");
     }
 
     #[test]
     fn one_large_append_is_no_pace() {
         let start = Instant::now();
-        let after = |millis| start + Duration::from_millis(millis);
-        let mut pace = Pace::new(0, start);
-        assert_eq!(pace.ahead(1 << 20, after(1), 1024), 1024);
-        assert_eq!(pace.ahead(1 << 20, after(AHEAD_MILLIS), 1024), 1 << 20);
+        let mut pace = Pace::new(progress(start, 0, 0));
+        let mut ahead = |millis| pace.ahead(progress(start, millis, 1 << 20), 1024);
+        assert_eq!(ahead(1), 1024);
+        assert_eq!(ahead(AHEAD_MILLIS), 1 << 20);
+    }
+
+    #[test]
+    fn flushes_are_large_only_while_their_average_is() {
+        let start = Instant::now();
+        let mut pace = Pace::new(progress(start, 0, 0));
+        let mut are_large = |second: u64, flushes| {
+            let now = progress(start, second * 1000, second * 10 * LARGE_FLUSH);
+            pace.ahead(Progress { flushes, ..now }, 1024);
+            pace.has_large_flushes
+        };
+        assert!(are_large(1, 10));
+        assert!(!are_large(2, 21));
+    }
+
+    #[test]
+    fn the_end_of_large_flushes_is_followed_by_few_zeros() {
+        let start = Instant::now();
+        let mut pace = Pace::new(progress(start, 0, 0));
+        let mut ahead = |millis, flushes| {
+            let now = progress(start, millis, 1 << 30);
+            pace.ahead(Progress { flushes, ..now }, 1024)
+        };
+        assert_eq!(ahead(1000, 10), AHEAD_MAX);
+        assert_eq!(ahead(2000, 10), 1024);
     }
 }

@@ -25,6 +25,8 @@ pub struct Tuning {
     pub read_limits: ReadLimits,
     /// Time between flushes of [`FlushMode::Async`].
     pub flush_interval: Duration,
+    /// The longest that a flush of [`FlushMode::Sync`] waits for more messages.
+    pub flush_delay_max: Duration,
 }
 
 impl StoreOptions {
@@ -36,6 +38,7 @@ impl StoreOptions {
         self.disk_force_clean_percent = tuning.disk_force_clean_percent;
         self.disk_full_percent = tuning.disk_full_percent;
         self.read_limits = tuning.read_limits;
+        self.flush_delay_max = tuning.flush_delay_max;
         if let FlushMode::Async { interval } = &mut self.flush {
             *interval = tuning.flush_interval;
         }
@@ -53,6 +56,7 @@ impl StoreOptions {
                 FlushMode::Async { interval } => interval,
                 FlushMode::Sync => Duration::from_secs(1),
             },
+            flush_delay_max: self.flush_delay_max,
         }
     }
 }

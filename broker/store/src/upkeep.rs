@@ -17,6 +17,7 @@ use rmq_locks::{Condvar, Mutex};
 use crate::{
     checkpoint::Checkpoint,
     core::{Core, OVER_LIMIT, UNBOUND},
+    gather::Gatherer,
     health::{self, Source},
     integrity, light, notify,
     options::FlushMode,
@@ -171,17 +172,22 @@ impl Threads {
 fn flush_loop(core: &Core, stop: &Stop) {
     match core.options.flush {
         FlushMode::Async { .. } => flush_behind(core, stop),
-        FlushMode::Sync => {
-            while !stop.is_set() {
-                await_unflushed(core, stop);
-                if core.flush_log().is_err() && stop.wait(Duration::from_secs(1)) {
-                    break;
-                }
-            }
-        }
+        FlushMode::Sync => flush_each_batch(core, stop),
     }
     // Poisoned or not, the error was reported where it happened.
     let _ = core.flush_log();
+}
+
+fn flush_each_batch(core: &Core, stop: &Stop) {
+    let mut gatherer = Gatherer::new(core);
+    while !stop.is_set() {
+        gatherer.await_batch();
+        await_unflushed(core, stop);
+        gatherer.note_flush();
+        if core.flush_log().is_err() && stop.wait(Duration::from_secs(1)) {
+            break;
+        }
+    }
 }
 
 fn await_unflushed(core: &Core, stop: &Stop) {

@@ -107,6 +107,27 @@ fn with_sync_flush_a_replica_is_spare_only_beside_one_whose_flushes_are_quick() 
 }
 
 #[test]
+fn a_batch_that_forms_for_the_masters_flush_leaves_in_one_transfer_within_ten_milliseconds() {
+    let mut master = three();
+    master.note_forming_batch(Some(offset(200)));
+    assert_eq!(sent(&mut master, 101, 210), [0, 0]);
+    master.note_forming_batch(None);
+    assert_eq!(sent(&mut master, 102, 220), [20, 0]);
+    ack(&mut master, 102, 2, 220);
+
+    master.note_forming_batch(Some(offset(220)));
+    assert_eq!(sent(&mut master, 111, 230), [0, 30]);
+    assert_eq!(sent(&mut master, 112, 230), [10, 0]);
+}
+
+#[test]
+fn bytes_of_an_earlier_batch_do_not_wait_for_the_one_that_forms() {
+    let mut master = three();
+    master.note_forming_batch(Some(offset(210)));
+    assert_eq!(sent(&mut master, 101, 220), [20, 0]);
+}
+
+#[test]
 fn nothing_waits_under_async_replication_or_outside_the_set() {
     for mut master in [
         group(options(AckRule::Async), &[1, 2, 3]),

@@ -106,6 +106,7 @@ impl Replication {
     ) -> Option<Result<NextTransfer, LinkRefused>> {
         self.update_master(|master, now| {
             note_bounds(master, bounds);
+            master.note_forming_batch(bounds.forming_batch);
             let transfer = master.next_transfer(now, link)?;
             let due = master.transfer_due(now, link);
             Ok(NextTransfer { transfer, due })

@@ -1,8 +1,8 @@
 //! One file of the commit log.
 //!
-//! **Invariant:** `ready` never passes allocated bytes: whoever writes below it meets no full disk and
-//! no missing page. Above it only [`Segment::prepare`] writes, zeros, and one caller at a time. Does not
-//! know which records it holds.
+//! **Invariant:** `ready` never passes allocated bytes: whoever writes below it meets no full disk, and whoever stores
+//! into the mapping there no missing page. Above it only [`Segment::prepare`] writes, zeros, and one caller at a time.
+//! Does not know which records it holds.
 
 use std::{
     fs::OpenOptions,
@@ -139,6 +139,21 @@ impl Segment {
         // An append that waits goes before the preparer's next step.
         MutexGuard::unlock_fair(one_at_a_time);
         prepared
+    }
+
+    /// Like [`Self::prepare`], for an append that has caught up with the preparer. If it writes by a call, zeros would
+    /// gain it nothing, since they are not on the disk before its own bytes.
+    pub(crate) fn prepare_for_append(&self, from: u64, upto: u64, disk: &Disk) -> io::Result<()> {
+        if self.way == Way::Mapped {
+            return self.prepare(from, upto, disk);
+        }
+        let _one_at_a_time = self.preparing.lock();
+        let (start, upto) = self.unready(from, upto);
+        if upto > start && !self.retired.load(Ordering::Relaxed) {
+            self.take_space(start, upto, disk)?;
+            self.ready.fetch_max(upto, Ordering::Release);
+        }
+        Ok(())
     }
 
     fn prepare_locked(&self, from: u64, upto: u64, disk: &Disk) -> io::Result<()> {

@@ -15,6 +15,7 @@ fn tuning() -> Tuning {
         disk_full_percent: 100,
         read_limits: ReadLimits::default(),
         flush_interval: Duration::from_millis(10),
+        flush_delay_max: Duration::ZERO,
     }
 }
 

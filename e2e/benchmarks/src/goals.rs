@@ -8,7 +8,7 @@ use crate::results::{Figure, RELEASE, Row};
 /// A limit for the ratio of a figure to that of another contender: a lower one for a rate of work, otherwise an upper one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Goal {
-    figure: Figure,
+    pub(crate) figure: Figure,
     limit: Limit,
     /// A second limit, which is enough too.
     alternative: Option<Limit>,

@@ -116,15 +116,18 @@ fn take_turns(load: Load, contenders: &mut [Contender], options: &Options) -> an
 
 fn judge(row: &mut Row, plan: &Plan, load: Load) {
     use Figure::{
-        AnonymousMib, CorePercent, CpuMicrosPerMessage, MessagesPerSecond, P50Micros, P99Micros,
+        AnonymousMib, CorePercent, CpuMicrosPerMessage, FlushesPerMessage, MessagesPerSecond,
+        P50Micros, P99Micros,
     };
     row.show_all_ratios();
-    row.judge(OURS, &(plan.goals)(load.fixed_rate()));
+    let goals = (plan.goals)(load.fixed_rate());
+    row.judge(OURS, &goals);
     row.require_no_regression(OURS, &[CpuMicrosPerMessage, CorePercent, AnonymousMib]);
-    if load.fixed_rate().is_some() {
-        row.require_no_regression(OURS, &[P50Micros, P99Micros]);
-    } else {
+    if load.fixed_rate().is_none() {
         row.require_no_regression(OURS, &[MessagesPerSecond]);
+    } else if !goals.iter().any(|it| it.figure == FlushesPerMessage) {
+        // Fewer flushes cost latency, for which such a row has a goal of its own.
+        row.require_no_regression(OURS, &[P50Micros, P99Micros]);
     }
 }
 

@@ -641,7 +641,7 @@ fn write_group(
     core.last_stored_at.store(now.millis(), Ordering::Relaxed);
     let end = appender.at();
     core.advance_end(end);
-    core.batch.add(group.len());
+    core.batch.add(results.iter().flatten().count());
     Some(Written {
         start,
         end,

@@ -376,6 +376,8 @@ impl Core {
     }
 
     fn flush_quietly(&self, limit: u64) -> io::Result<()> {
+        // Replicas must not wait for a batch that this flush acknowledges.
+        self.batch.end_wait();
         let mut spare = self.flushing.lock();
         let from = self.durable.load(Ordering::Acquire);
         if limit <= from {

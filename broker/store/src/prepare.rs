@@ -49,6 +49,8 @@ const TOP_UP: u64 = 2 * PREPARE_STEP;
 /// From this average size of a flush on, no zeros are written ahead with sync flush. A cloud volume transfers this
 /// much in about the time that it needs for the journal.
 const LARGE_FLUSH: u64 = 256 * 1024;
+/// Flushes count as large for this long after they were, so that a short lull does not bring megabytes of zeros.
+const LARGE_FOR: Duration = Duration::from_secs(1);
 
 /// The loop of the thread.
 pub(crate) fn run(core: &Core, stop: &Stop) {
@@ -68,7 +70,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
         let progress = Progress::of(core);
         let end = progress.end;
         let ahead = pace.ahead(progress, core.options.prepare_bytes);
-        let makes_pages = core.options.flush != FlushMode::Sync || !pace.has_large_flushes;
+        let makes_pages = core.options.flush != FlushMode::Sync || !pace.has_large_flushes();
         if let Err(error) = prepare(core, end, ahead, makes_pages) {
             if storage::is_full(&error) {
                 core.note_full();
@@ -192,7 +194,8 @@ impl Progress {
 struct Pace {
     since: Progress,
     ahead: u64,
-    has_large_flushes: bool,
+    /// When flushes were last seen to be large.
+    large_at: Option<Instant>,
 }
 
 impl Pace {
@@ -200,8 +203,13 @@ impl Pace {
         Self {
             since,
             ahead: 0,
-            has_large_flushes: false,
+            large_at: None,
         }
+    }
+
+    fn has_large_flushes(&self) -> bool {
+        self.large_at
+            .is_some_and(|at| self.since.at - at < LARGE_FOR)
     }
 
     /// Bytes to make ready ahead of the writer: at least `least`. Grows at once, and shrinks by at most half
@@ -212,13 +220,14 @@ impl Pace {
             let grown = now.end.saturating_sub(self.since.end);
             let wanted = grown.saturating_mul(AHEAD_MILLIS) / millis;
             // Otherwise the end of large flushes would be followed by as many zeros as they would have needed.
-            let kept = if self.has_large_flushes {
+            let kept = if self.has_large_flushes() {
                 0
             } else {
                 self.ahead - self.ahead / 2 * millis.min(1000) / 1000
             };
-            self.has_large_flushes =
-                grown / (now.flushes - self.since.flushes).max(1) >= LARGE_FLUSH;
+            if grown / (now.flushes - self.since.flushes).max(1) >= LARGE_FLUSH {
+                self.large_at = Some(now.at);
+            }
             self.since = now;
             self.ahead = wanted.max(kept).min(AHEAD_MAX);
         }
@@ -306,16 +315,18 @@ mod tests {
     }
 
     #[test]
-    fn flushes_are_large_only_while_their_average_is() {
+    fn flushes_count_as_large_until_their_average_has_been_small_for_a_second() {
         let start = Instant::now();
         let mut pace = Pace::new(progress(start, 0, 0));
-        let mut are_large = |second: u64, flushes| {
-            let now = progress(start, second * 1000, second * 10 * LARGE_FLUSH);
+        let mut are_large = |millis: u64, flushes| {
+            let now = progress(start, millis, millis * LARGE_FLUSH);
             pace.ahead(Progress { flushes, ..now }, 1024);
-            pace.has_large_flushes
+            pace.has_large_flushes()
         };
-        assert!(are_large(1, 10));
-        assert!(!are_large(2, 21));
+        assert!(!are_large(500, 501));
+        assert!(are_large(1000, 1001));
+        assert!(are_large(1500, 2000));
+        assert!(!are_large(2000, 3000));
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! proxies, and because this one may have restarted.
 //!
 //! **Invariant:** while a whole set is sent or read, no other change of that client passes this proxy. A partial
-//! change also waits for masters that are late with a whole set, because a broker may serve requests in any order.
+//! change also waits until the requests for a whole set have ended, because a broker may serve requests in any order.
 //! There are at most `max` copies; a client beyond that is served without one.
 
 use std::collections::{BTreeSet, HashMap};

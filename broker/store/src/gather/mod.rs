@@ -14,10 +14,12 @@ use std::{
     time::Instant,
 };
 
-use rmq_types::CommitLogOffset;
-
 use self::policy::{BATCH_MESSAGES, Cycle, Policy};
-use crate::{bell::Bell, core::Core};
+use crate::{
+    bell::Bell,
+    core::{CLOSED, Core},
+    notify,
+};
 
 /// What appends and the flusher share.
 #[derive(Debug, Default)]
@@ -43,6 +45,11 @@ impl Batch {
     /// Wakes the flusher if it waits for a batch that is complete. The caller has put a fence after [`Self::add`].
     pub(crate) fn wake_if_complete(&self) {
         self.bell.reached(self.count());
+    }
+
+    /// Ends the flusher's wait, if there is one.
+    pub(crate) fn end_wait(&self) {
+        self.bell.reached(u64::MAX);
     }
 
     fn count(&self) -> u64 {
@@ -74,7 +81,9 @@ impl<'a> Gatherer<'a> {
     pub(crate) fn await_batch(&self) {
         let batch = &self.core.batch;
         let complete_at = self.flushed_count + BATCH_MESSAGES;
-        if !self.policy.is_gathering() || batch.count() >= complete_at {
+        // A former master's policy still describes the sends that it took.
+        let takes_sends = !self.core.refuses(CLOSED);
+        if !self.policy.is_gathering() || !takes_sends || batch.count() >= complete_at {
             return;
         }
         let limit = self.core.tuned.get().flush_delay_max;
@@ -84,8 +93,9 @@ impl<'a> Gatherer<'a> {
         fence(Ordering::SeqCst);
         // The append that completes a batch tells the listener itself.
         if batch.count() < complete_at {
-            let end = CommitLogOffset::new(self.core.end());
-            self.core.listener().appended(end);
+            let notifications = &self.core.notifications;
+            notifications.queue(|events| events.has_appended = true);
+            notify::deliver(self.core);
         }
     }
 
@@ -109,7 +119,7 @@ mod tests {
     use std::{sync::Arc, thread, time::Duration};
 
     use rmq_testing::blocking::eventually;
-    use rmq_types::SystemClock;
+    use rmq_types::{CommitLogOffset, SystemClock};
 
     use super::*;
     use crate::{Append, Arrival, FlushMode, MessageStore, StoreListener, StoreOptions};
@@ -188,6 +198,13 @@ mod tests {
     #[test]
     fn the_append_that_completes_a_batch_ends_the_wait_and_reports_the_whole_batch() {
         check_end_of_wait(|store, _| put(store));
+    }
+
+    #[test]
+    fn a_flush_by_another_thread_ends_the_wait() {
+        check_end_of_wait(|store, _| {
+            store.core().flush_log().unwrap();
+        });
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! alone cannot tell whether waiting is harmless: senders that wait for their acknowledgements send less when flushes
 //! wait. So the policy measures the rate without waiting, and stops waiting as soon as the rate falls below that.
 //!
-//! **Invariant:** it reads no clock. A sender that is alone and waits for each acknowledgement is never delayed.
+//! **Invariant:** it reads no clock. It never delays a load whose messages each have a flush of their own.
 
 use std::time::Duration;
 
@@ -37,6 +37,8 @@ pub(super) struct Policy {
     phase: Phase,
     /// The cycles of this phase.
     total: Total,
+    /// Those without a pause, which would make the senders seem slower than they are.
+    unpaused: Total,
     last_rest: Duration,
 }
 
@@ -60,14 +62,31 @@ struct Total {
 }
 
 impl Total {
-    /// The messages a second, if waits of up to `limit` would save flushes.
-    fn rate_worth_gathering(&self, limit: Duration) -> Option<f64> {
-        let batch = BATCH_MESSAGES as f64;
-        let rate = self.messages as f64 / self.time.as_secs_f64();
-        let sharing = self.messages as f64 / self.flushes as f64;
-        let completes_in_time = rate * limit.as_secs_f64() >= batch;
-        (completes_in_time && (SHARING_MIN..batch).contains(&sharing)).then_some(rate)
+    fn add(&mut self, cycle: Cycle) {
+        self.flushes += 1;
+        self.messages += cycle.messages;
+        self.time += cycle.time;
     }
+
+    /// Messages a second.
+    fn rate(&self) -> f64 {
+        self.messages as f64 / self.time.as_secs_f64()
+    }
+
+    /// Whether messages arrive while flushes run, but too few to complete a batch.
+    fn has_partial_batches(&self) -> bool {
+        let sharing = self.messages as f64 / self.flushes as f64;
+        (SHARING_MIN..BATCH_MESSAGES as f64).contains(&sharing)
+    }
+}
+
+fn completes_batch(rate: f64, within: Duration) -> bool {
+    rate * within.as_secs_f64() >= BATCH_MESSAGES as f64
+}
+
+/// A longer cycle has a pause of the senders or of the disk in it.
+fn longest_cycle(limit: Duration) -> Duration {
+    2 * limit
 }
 
 impl Policy {
@@ -77,27 +96,36 @@ impl Policy {
 
     /// Takes the next cycle. `limit` is the longest wait.
     pub(super) fn note(&mut self, cycle: Cycle, limit: Duration) {
-        self.total.flushes += 1;
-        self.total.messages += cycle.messages;
-        self.total.time += cycle.time;
+        self.total.add(cycle);
+        if cycle.time <= longest_cycle(limit) {
+            self.unpaused.add(cycle);
+        }
         if let Some(next) = self.next_phase(cycle, limit) {
             self.phase = next;
             self.total = Total::default();
+            self.unpaused = Total::default();
         }
     }
 
     fn next_phase(&mut self, cycle: Cycle, limit: Duration) -> Option<Phase> {
         match &mut self.phase {
             Phase::Measuring => (self.total.time >= SAMPLE).then(|| {
-                let rate = self.total.rate_worth_gathering(limit);
-                rate.map_or(Phase::Measuring, |rate| Phase::Gathering {
-                    rate,
-                    shortfall: 0.0,
-                })
+                let is_fast = completes_batch(self.total.rate(), limit);
+                if is_fast && self.unpaused.has_partial_batches() {
+                    Phase::Gathering {
+                        rate: self.unpaused.rate(),
+                        shortfall: 0.0,
+                    }
+                } else {
+                    Phase::Measuring
+                }
             }),
+            // The limit has been lowered.
+            Phase::Gathering { rate, .. } if !completes_batch(*rate, limit) => {
+                Some(Phase::Measuring)
+            }
             Phase::Gathering { rate, shortfall } => {
-                // Most of a much longer cycle was a pause of the senders or of the disk, and no wait.
-                let time = cycle.time.min(2 * limit);
+                let time = cycle.time.min(longest_cycle(limit));
                 let expected = RATE_KEPT * *rate * time.as_secs_f64();
                 *shortfall = (*shortfall + expected - cycle.messages as f64).max(0.0);
                 if *shortfall > SHORTFALL_MAX {
@@ -222,6 +250,39 @@ mod tests {
                 );
             }
         }
+    }
+
+    fn cycle(messages: u64, micros: u64) -> Cycle {
+        let time = Duration::from_micros(micros);
+        Cycle { messages, time }
+    }
+
+    /// It has measured 8,000 messages a second, around a pause of this length.
+    fn gathering_after(pause: u64) -> Policy {
+        let limit = Duration::from_micros(LIMIT_MICROS);
+        let mut policy = Policy::default();
+        policy.note(cycle(2, pause), limit);
+        for _ in 0..(250_000 - pause).div_ceil(250) {
+            policy.note(cycle(2, 250), limit);
+        }
+        assert!(policy.is_gathering());
+        policy
+    }
+
+    #[test]
+    fn a_pause_during_the_measurement_does_not_hide_that_waiting_slows_the_senders() {
+        let mut policy = gathering_after(100_000);
+        for _ in 0..100 {
+            policy.note(cycle(4, 800), Duration::from_micros(LIMIT_MICROS));
+        }
+        assert!(!policy.is_gathering());
+    }
+
+    #[test]
+    fn waiting_ends_as_soon_as_it_is_turned_off() {
+        let mut policy = gathering_after(250);
+        policy.note(cycle(2, 250), Duration::ZERO);
+        assert!(!policy.is_gathering());
     }
 
     #[test]

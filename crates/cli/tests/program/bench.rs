@@ -68,20 +68,9 @@ fn bench_send_finds_as_many_messages_stored_as_were_acknowledged() {
 
 #[test]
 fn bench_pull_gets_the_messages_that_it_filled_in() {
-    let broker = Broker::start();
-    // A time in which no answer came is a failure that asks for a longer one.
-    let output = ["20ms", "200ms", "2s", "20s"]
-        .iter()
-        .map(|time| {
-            broker.bench(&format!(
-                "pull -c 1 -q 1 --fill 32 -m 8 --warmup 0s -d {time}"
-            ))
-        })
-        .find(|output| {
-            !String::from_utf8_lossy(&output.stderr).contains("no messages were received")
-        });
-    let pulled = acknowledged(&document(&output.expect("no messages were received")));
-    assert!(pulled > 0 && pulled.is_multiple_of(8), "{pulled}");
+    // It ends with the queue, long before its time.
+    let output = Broker::start().bench("pull -c 1 -q 1 --fill 32 -m 8 --once --warmup 0s -d 60s");
+    assert_eq!(acknowledged(&document(&output)), 32);
 }
 
 #[test]

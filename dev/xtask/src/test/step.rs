@@ -90,6 +90,7 @@ impl Step {
                     .args(["--no-fail-fast", "--"])
                     .args(self.patterns());
                 tests(cargo, &log, place)
+                    .and_then(|outcome| Ok(self.with_unmatched(outcome, &process::text(&log)?)))
             }
             Kind::Cargo(words) => {
                 cargo.args(words.split(' '));
@@ -132,6 +133,27 @@ impl Step {
                 "FAILED: no test matches {}",
                 self.names().join(" ")
             ));
+        }
+        outcome
+    }
+
+    /// `cargo test` ignores a pattern that matches nothing, as long as another one does.
+    fn with_unmatched(&self, mut outcome: Outcome, log: &str) -> Outcome {
+        if outcome.failed > 0 {
+            return outcome;
+        }
+        let ran = log
+            .lines()
+            .filter_map(|line| line.strip_prefix("test ")?.split_once(" ... "));
+        let names: Vec<_> = ran.map(|(name, _)| name).collect();
+        for pattern in self.patterns() {
+            if !names.iter().any(|name| name.contains(pattern)) {
+                outcome.failed += 1;
+                let suite = self.row.name;
+                outcome
+                    .failures
+                    .push(format!("FAILED: no test matches {suite}::{pattern}"));
+            }
         }
         outcome
     }
@@ -322,6 +344,20 @@ mod tests {
         let outcome = step("simulation").judge(Outcome::default());
         assert_eq!(outcome.failures, ["FAILED: no test matches simulation::a"]);
         assert_eq!(step("clippy").judge(Outcome::default()).failed, 0);
+    }
+
+    #[test]
+    fn a_pattern_that_matches_nothing_fails_beside_one_that_does() {
+        let step = Step {
+            tests: Tests::Patterns(vec!["seeds".to_owned(), "passed".to_owned()]),
+            ..step("simulation")
+        };
+        let log = "test seeds::a ... ok\ntest result: ok. 1 passed; 0 failed\n";
+        let outcome = step.with_unmatched(outcome::count_unit_tests(log), log);
+        assert_eq!(
+            outcome.failures,
+            ["FAILED: no test matches simulation::passed"]
+        );
     }
 
     #[test]

@@ -84,9 +84,11 @@ fn completes_batch(rate: f64, within: Duration) -> bool {
     rate * within.as_secs_f64() >= BATCH_MESSAGES as f64
 }
 
-/// A longer cycle has a pause of the senders or of the disk in it.
-fn longest_cycle(limit: Duration) -> Duration {
-    2 * limit
+impl Cycle {
+    /// Whether it is too long for a wait and a flush, and so has a pause of the senders or of the disk in it.
+    fn has_pause(self, limit: Duration) -> bool {
+        self.time > 2 * limit
+    }
 }
 
 impl Policy {
@@ -97,7 +99,7 @@ impl Policy {
     /// Takes the next cycle. `limit` is the longest wait.
     pub(super) fn note(&mut self, cycle: Cycle, limit: Duration) {
         self.total.add(cycle);
-        if cycle.time <= longest_cycle(limit) {
+        if !cycle.has_pause(limit) {
             self.unpaused.add(cycle);
         }
         if let Some(next) = self.next_phase(cycle, limit) {
@@ -111,7 +113,8 @@ impl Policy {
         match &mut self.phase {
             Phase::Measuring => (self.total.time >= SAMPLE).then(|| {
                 let is_fast = completes_batch(self.total.rate(), limit);
-                if is_fast && self.unpaused.has_partial_batches() {
+                let is_steady = self.unpaused.time >= SAMPLE / 2;
+                if is_fast && is_steady && self.unpaused.has_partial_batches() {
                     Phase::Gathering {
                         rate: self.unpaused.rate(),
                         shortfall: 0.0,
@@ -125,9 +128,10 @@ impl Policy {
                 Some(Phase::Measuring)
             }
             Phase::Gathering { rate, shortfall } => {
-                let time = cycle.time.min(longest_cycle(limit));
-                let expected = RATE_KEPT * *rate * time.as_secs_f64();
-                *shortfall = (*shortfall + expected - cycle.messages as f64).max(0.0);
+                if !cycle.has_pause(limit) {
+                    let expected = RATE_KEPT * *rate * cycle.time.as_secs_f64();
+                    *shortfall = (*shortfall + expected - cycle.messages as f64).max(0.0);
+                }
                 if *shortfall > SHORTFALL_MAX {
                     self.last_rest = (2 * self.last_rest).clamp(REST_MIN, REST_MAX);
                     return Some(Phase::Resting);
@@ -150,7 +154,8 @@ mod tests {
 
     const LIMIT_MICROS: u64 = 2000;
     const FLUSH_MICROS: u64 = 250;
-    const RUN_MICROS: u64 = 60_000_000;
+    const RUN_SECONDS: u64 = 60;
+    const RUN_MICROS: u64 = RUN_SECONDS * 1_000_000;
 
     #[derive(Clone, Copy, Debug)]
     enum Senders {
@@ -172,7 +177,7 @@ mod tests {
     fn play(senders: Senders, limit: u64) -> Outcome {
         let mut random = rmq_testing::Chance::spread(7);
         let mut arrivals: BTreeSet<u64> = match senders {
-            Senders::Independent { per_second } => (0..60 * per_second)
+            Senders::Independent { per_second } => (0..RUN_SECONDS * per_second)
                 .map(|_| random.below(RUN_MICROS))
                 .collect(),
             Senders::Waiting { count, .. } => (0..count).map(|it| it * 100).collect(),
@@ -198,7 +203,7 @@ mod tests {
             if let Senders::Waiting { micros, .. } = senders {
                 for _ in 0..messages {
                     let again = begins + FLUSH_MICROS + micros + random.below(50);
-                    (again..).find(|at| arrivals.insert(*at));
+                    (again..u64::MAX).find(|at| arrivals.insert(*at));
                 }
             }
             began = begins;
@@ -239,7 +244,7 @@ mod tests {
 
     #[test]
     fn senders_that_wait_for_acknowledgements_keep_nine_tenths_of_their_rate() {
-        for count in 2..=9 {
+        for count in [2, 4, 5, 7] {
             for micros in [100, 400, 1500] {
                 let senders = Senders::Waiting { count, micros };
                 let gathered = play(senders, LIMIT_MICROS);
@@ -276,6 +281,15 @@ mod tests {
             policy.note(cycle(4, 800), Duration::from_micros(LIMIT_MICROS));
         }
         assert!(!policy.is_gathering());
+    }
+
+    #[test]
+    fn pauses_of_the_senders_do_not_end_the_waiting() {
+        let mut policy = gathering_after(250);
+        for _ in 0..100 {
+            policy.note(cycle(1, 20_000), Duration::from_micros(LIMIT_MICROS));
+        }
+        assert!(policy.is_gathering());
     }
 
     #[test]

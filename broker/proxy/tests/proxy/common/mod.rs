@@ -568,6 +568,7 @@ impl Upstream for Fake {
             self.set(|state| late = state.next_is_late.take_if(|it| *it == (code, addr)));
             if let Some((_, addr)) = late {
                 let fake = self.own.upgrade().unwrap();
+                #[expect(clippy::disallowed_methods, reason = "it must outlive its caller")]
                 let serving = tokio::spawn(async move {
                     tokio::time::sleep(Duration::from_secs(1)).await;
                     let answer = fake.answer(addr, cmd).await;

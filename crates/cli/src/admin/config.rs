@@ -243,7 +243,7 @@ async fn set(admin: &AdminClient, args: &SetArgs, out: Output) -> anyhow::Result
         );
     }
     require_all(&all).map_err(|error| {
-        error.context("the members now differ; run this command again when all of them respond")
+        error.context("the members now differ; run this command again when all of them respond, and after upgrading any that do not know a key")
     })
 }
 

@@ -24,6 +24,9 @@ pub(super) const FORMAT_5: &str = "def7137c";
 pub(in crate::suite) const RELEASE_0_3: &str = "48174df1";
 /// The commit of release 0.4.0.
 pub(in crate::suite) const RELEASE_0_4: &str = "24c71b41";
+/// Features that the workspace has and that release lacks. Without them, its build would compile clap, kube and
+/// openraft again. They only add support for completions and proxies.
+const FEATURES_SINCE_0_4: &str = "--features=clap/unstable-ext,kube/http-proxy,kube/socks5";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::suite) enum Profile {
@@ -92,7 +95,12 @@ pub(in crate::suite) fn binary(commit: &str, profile: Profile) -> anyhow::Result
         .args(["build", "--locked"])
         .env("CARGO_INCREMENTAL", "0");
     match profile {
-        Profile::Debug => share_dependencies(&mut cargo, &std::path::absolute(target)?, &folder)?,
+        Profile::Debug => {
+            share_dependencies(&mut cargo, &std::path::absolute(target)?, &folder)?;
+            if commit == RELEASE_0_4 {
+                cargo.arg(FEATURES_SINCE_0_4);
+            }
+        }
         Profile::Release => {
             cargo.args(["--package=rocketmq", "--release"]);
         }

@@ -58,7 +58,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
         below: 0,
         all_at: Instant::now(),
     };
-    let mut pace = Pace::new(Progress::of(core));
+    let mut pace = Pace::new(Progress::of(core), core.options.flush);
     let mut disk_seen = Instant::now();
     while !stop.is_set() {
         if disk_seen.elapsed() >= Duration::from_secs(1) {
@@ -70,7 +70,7 @@ pub(crate) fn run(core: &Core, stop: &Stop) {
         let progress = Progress::of(core);
         let end = progress.end;
         let ahead = pace.ahead(progress, core.options.prepare_bytes);
-        let makes_pages = core.options.flush != FlushMode::Sync || !pace.has_large_flushes();
+        let makes_pages = !pace.has_large_flushes();
         if let Err(error) = prepare(core, end, ahead, makes_pages) {
             if storage::is_full(&error) {
                 core.note_full();
@@ -194,15 +194,17 @@ impl Progress {
 struct Pace {
     since: Progress,
     ahead: u64,
-    /// When flushes were last seen to be large.
+    flush: FlushMode,
+    /// When flushes were last seen to be large. Only synchronous ones count: an async log needs its pages in any case.
     large_at: Option<Instant>,
 }
 
 impl Pace {
-    fn new(since: Progress) -> Self {
+    fn new(since: Progress, flush: FlushMode) -> Self {
         Self {
             since,
             ahead: 0,
+            flush,
             large_at: None,
         }
     }
@@ -225,7 +227,8 @@ impl Pace {
             } else {
                 self.ahead - self.ahead / 2 * millis.min(1000) / 1000
             };
-            if grown / (now.flushes - self.since.flushes).max(1) >= LARGE_FLUSH {
+            let average_flush = grown / (now.flushes - self.since.flushes).max(1);
+            if self.flush == FlushMode::Sync && average_flush >= LARGE_FLUSH {
                 self.large_at = Some(now.at);
             }
             self.since = now;
@@ -286,17 +289,9 @@ mod tests {
     #[test]
     fn what_is_made_ahead_grows_with_the_pace_and_stays_within_bounds() {
         let start = Instant::now();
-        let mut pace = Pace::new(progress(start, 0, 0));
-        let mut ahead = |second: u64, end| {
-            let now = progress(start, second * 1000, end);
-            pace.ahead(
-                Progress {
-                    flushes: end.max(pace.since.flushes),
-                    ..now
-                },
-                1024,
-            )
-        };
+        let interval = Duration::from_millis(500);
+        let mut pace = Pace::new(progress(start, 0, 0), FlushMode::Async { interval });
+        let mut ahead = |second: u64, end| pace.ahead(progress(start, second * 1000, end), 1024);
         assert_eq!(ahead(1, 0), 1024);
         assert_eq!(ahead(2, u64::MAX / 2), AHEAD_MAX);
         let at_rest: Vec<_> = (3..64).map(|second| ahead(second, u64::MAX / 2)).collect();
@@ -308,7 +303,7 @@ mod tests {
     #[test]
     fn one_large_append_is_no_pace() {
         let start = Instant::now();
-        let mut pace = Pace::new(progress(start, 0, 0));
+        let mut pace = Pace::new(progress(start, 0, 0), FlushMode::Sync);
         let mut ahead = |millis| pace.ahead(progress(start, millis, 1 << 20), 1024);
         assert_eq!(ahead(1), 1024);
         assert_eq!(ahead(AHEAD_MILLIS), 1 << 20);
@@ -317,7 +312,7 @@ mod tests {
     #[test]
     fn flushes_count_as_large_until_their_average_has_been_small_for_a_second() {
         let start = Instant::now();
-        let mut pace = Pace::new(progress(start, 0, 0));
+        let mut pace = Pace::new(progress(start, 0, 0), FlushMode::Sync);
         let mut are_large = |millis: u64, flushes| {
             let now = progress(start, millis, millis * LARGE_FLUSH);
             pace.ahead(Progress { flushes, ..now }, 1024);
@@ -332,7 +327,7 @@ mod tests {
     #[test]
     fn the_end_of_large_flushes_is_followed_by_few_zeros() {
         let start = Instant::now();
-        let mut pace = Pace::new(progress(start, 0, 0));
+        let mut pace = Pace::new(progress(start, 0, 0), FlushMode::Sync);
         let mut ahead = |millis, flushes| {
             let now = progress(start, millis, 1 << 30);
             pace.ahead(Progress { flushes, ..now }, 1024)

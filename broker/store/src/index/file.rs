@@ -15,6 +15,7 @@
 use std::{
     fs::OpenOptions,
     io,
+    num::Wrapping,
     path::{Path, PathBuf},
 };
 
@@ -363,16 +364,27 @@ impl IndexFile {
             && self.head_of(last) == last
     }
 
-    /// Whether every entry can be reached from its slot. Reads the whole file.
+    /// Whether every entry can be reached from its slot. Reads the whole file in order, and needs no memory.
+    ///
+    /// Since links lead backwards, that is so exactly if each entry is named once: by its slot, or by another entry of
+    /// that slot. The entries and the names are compared by the sums of their fingerprints.
     pub(super) fn has_sound_chains(&self) -> bool {
-        let mut heads = vec![0; self.shape.slots as usize];
-        let are_linked = (1..self.count()).all(|number| {
+        let mut entries = Wrapping(0);
+        let mut named = Wrapping(0);
+        for number in 1..self.count() {
             let at = self.shape.entry_at(number);
-            let slot = (self.i32(at) as u32 % self.shape.slots) as usize;
-            std::mem::replace(&mut heads[slot], number) == self.i32(at + 16)
-        });
-        let mut slots = heads.iter().enumerate();
-        are_linked && slots.all(|(slot, head)| self.i32(HEADER + slot * SLOT) == *head)
+            let slot = self.i32(at) as u32 % self.shape.slots;
+            let older = self.i32(at + 16);
+            if older >= number {
+                return false;
+            }
+            entries += fingerprint(slot, number);
+            named += fingerprint(slot, older);
+        }
+        for slot in 0..self.shape.slots {
+            named += fingerprint(slot, self.i32(HEADER + slot as usize * SLOT));
+        }
+        entries == named
     }
 
     /// The hashes under which a lookup with a window around `stored_at` finds the record at `offset`, if the
@@ -411,8 +423,23 @@ impl IndexFile {
     }
 }
 
+/// Differs for every entry of every slot, and is 0 for none. The steps are those of SplitMix64: with a linear hash,
+/// entries that have changed their slots would keep their sum.
+fn fingerprint(slot: u32, number: i32) -> u64 {
+    if number == 0 {
+        return 0;
+    }
+    let mut bits = u64::from(slot) << 32 | u64::from(number as u32);
+    bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+    bits ^ (bits >> 31)
+}
+
 #[cfg(test)]
 mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
     use super::*;
 
     const SHAPE: Shape = Shape {
@@ -548,5 +575,68 @@ mod tests {
         // Entries of an earlier life, out of order.
         index.set_i64(SHAPE.entry_at(4) + 4, 60);
         assert!(!index.is_consistent(0));
+    }
+
+    /// Follows each chain, as a lookup does.
+    fn reaches_every_entry_and_nothing_else(index: &IndexFile) -> bool {
+        let slot_of = |number| SHAPE.slot_at(index.i32(SHAPE.entry_at(number)));
+        (0..SHAPE.slots as i32).all(|hash| {
+            let slot = SHAPE.slot_at(hash);
+            let mut next = index.i32(slot);
+            let mut newest_first = (1..index.count()).rev().filter(|it| slot_of(*it) == slot);
+            let is_linked = newest_first.all(|number| {
+                std::mem::replace(&mut next, index.i32(SHAPE.entry_at(number) + 16)) == number
+            });
+            is_linked && next == 0
+        })
+    }
+
+    #[test]
+    fn two_slots_that_have_exchanged_their_chains_are_noticed() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut index = file(dir.path());
+        for hash in [1, 2] {
+            index.put(hash, 10, 1_000, &Disk::default()).unwrap();
+        }
+        assert!(index.has_sound_chains());
+        index.set_i32(SHAPE.slot_at(1), 2);
+        index.set_i32(SHAPE.slot_at(2), 1);
+        assert!(!index.has_sound_chains());
+    }
+
+    #[test]
+    fn a_chain_that_names_each_entry_once_but_leads_forwards_is_noticed() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut index = file(dir.path());
+        for offset in [10, 20] {
+            index.put(3, offset, 1_000, &Disk::default()).unwrap();
+        }
+        index.set_i32(SHAPE.slot_at(3), 1);
+        index.set_i32(SHAPE.entry_at(1) + 16, 2);
+        index.set_i32(SHAPE.entry_at(2) + 16, 0);
+        assert!(!index.has_sound_chains());
+    }
+
+    proptest! {
+        #[test]
+        fn chains_count_as_sound_exactly_if_following_them_reaches_every_entry(
+            hashes in vec(0..30, 1..20),
+            damage in vec((0..3, 0..20, -1..21), 0..4),
+        ) {
+            let dir = tempfile::tempdir().unwrap();
+            let mut index = file(dir.path());
+            for hash in hashes {
+                index.put(hash, 10, 1_000, &Disk::default()).unwrap();
+            }
+            for (field, number, value) in damage {
+                let at = match field {
+                    0 => SHAPE.slot_at(number),
+                    1 => SHAPE.entry_at(number),
+                    _ => SHAPE.entry_at(number) + 16,
+                };
+                index.set_i32(at, value);
+            }
+            prop_assert_eq!(index.has_sound_chains(), reaches_every_entry_and_nothing_else(&index));
+        }
     }
 }

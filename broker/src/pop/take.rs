@@ -356,6 +356,9 @@ pub(crate) fn take(
             taken.rest += unread(shared, &queue_state);
             continue;
         }
+        if !request.order && is_drained(pops, &queue_state) {
+            continue;
+        }
         let visit = Visit {
             queue_state: &queue_state,
             source,
@@ -377,6 +380,16 @@ pub(crate) fn take(
         note_taken(shared, request, &taken);
     }
     Ok(taken)
+}
+
+/// Whether a visit would find nothing and change nothing. That holds for most queues of a consumer that keeps up, and
+/// costs less to find out than the visit.
+fn is_drained(pops: &Pops, queue_state: &QueueState) -> bool {
+    let (topic, group, id) = queue_state.key.offset_key();
+    let (is_reset, stored) = pops.offsets().reset_pending(topic, group, id);
+    let seen = pops.shared.queues().bounds(topic, queue_state.key.queue);
+    let end = QueueOffset::new(seen.max.unsigned_abs());
+    !is_reset && stored == Some(seen.max) && queue_state.lock().queue.has_finished_at(end)
 }
 
 /// Whether the group would skip messages that this master has yet to copy from another member.

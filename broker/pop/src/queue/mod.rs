@@ -150,6 +150,12 @@ impl Queue {
         figures.in_flight == 0 && figures.buffered == 0 && figures.again == 0 && self.lock.is_none()
     }
 
+    /// Whether every message before `end` is finished, and `end` is the next one to give out.
+    #[must_use]
+    pub fn has_finished_at(&self, end: QueueOffset) -> bool {
+        self.committed() == Some(end) && self.next() == end && self.is_idle()
+    }
+
     /// Where a peek reads: the next offset to give out, without any change of state.
     #[must_use]
     pub fn peek_from(&self, bounds: &Bounds) -> QueueOffset {

@@ -58,6 +58,19 @@ fn a_checkpoint_that_is_acked_while_buffered_costs_no_record() {
 }
 
 #[test]
+fn a_queue_has_finished_only_once_all_of_its_messages_are_acked() {
+    let end = QueueOffset::new(2);
+    assert!(!Queue::new(Options::default()).has_finished_at(QueueOffset::new(0)));
+    let mut world = world(2);
+    for held in world.pop(0, 2, 60_000, None).unwrap() {
+        assert!(!world.queues[&0].has_finished_at(end));
+        assert!(world.ack(held));
+    }
+    assert!(world.queues[&0].has_finished_at(end));
+    assert!(!world.queues[&0].has_finished_at(end.advance(1)));
+}
+
+#[test]
 fn acks_that_come_together_are_judged_one_by_one_and_commit_once() {
     let (mut queue, _, pop_time) = all_popped(4);
     let mut out = Actions::new();

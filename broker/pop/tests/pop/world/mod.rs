@@ -257,7 +257,15 @@ impl World {
     pub(crate) fn begin(&mut self, queue: u32, ask: &PopAsk<'_>) -> Begin {
         let bounds = self.bounds(queue);
         self.with(queue, |machine, now, out| {
-            machine.begin_pop(now, ask, &bounds, out)
+            let is_drained =
+                bounds.stored == Some(bounds.max) && machine.has_finished_at(bounds.max);
+            let begun = machine.begin_pop(now, ask, &bounds, out);
+            if is_drained && ask.order.is_none() {
+                // The broker leaves such a queue out of a pop.
+                assert!(matches!(begun, Begin::Nothing(Nothing::Empty)), "{begun:?}");
+                assert_eq!(*out, []);
+            }
+            begun
         })
     }
 

@@ -84,8 +84,7 @@ const SECTIONS: &[Section] = &[
         "waits",
         "How long applications wait",
         "The longest time without an acknowledged send, and without a delivery, for Java's clients at their defaults. The broker group of three has\n\
-         `flush: Sync`, four I/O threads and two acknowledgements. A killed master is started again at once. After a hung disk, consumers\n\
-         wait for their pending polls to time out.",
+         `flush: Sync`, four I/O threads and two acknowledgements. A killed master is started again at once.",
         &[PauseMillis, GapMillis, FailedSends],
     ),
     (

@@ -17,6 +17,7 @@ use super::{check_not_system, names_of};
 use crate::{
     features::Features,
     metadata::{check_attributes, check_settings},
+    pop,
     retention::change,
     shared::{
         Answer, Call, Capability, Failure, Shared, Subsystem as _, Tables, ledger::Kept, namespace,
@@ -95,11 +96,15 @@ fn create_all(features: &Features, call: &Call<'_>, list: Vec<TopicConfig>) -> A
 fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer {
     let (shared, mut moves_starts) = (&features.shared, false);
     let settings = shared.settings.get();
+    let mut with_more_read_queues = Vec::new();
     for topic in &topics {
         let name = topic.topic_name.as_str();
         let Some(current) = shared.tables.topics().get(name) else {
             continue;
         };
+        if topic.read_queue_nums > current.read_queue_nums {
+            with_more_read_queues.push(name.to_owned());
+        }
         let (before, after) = (&current.attributes, &topic.attributes);
         moves_starts |= stated(before, &settings) != stated(after, &settings);
         if change::shortens(&settings, name, (before, after)) {
@@ -131,6 +136,10 @@ fn put(features: &Features, call: &Call<'_>, topics: Vec<TopicConfig>) -> Answer
         }
         Ok(shared.put_topics(topics)?)
     })?;
+    // These queues may hold messages already, so no arrival would wake the pops that wait.
+    for topic in &with_more_read_queues {
+        pop::complete_long_polls(&features.pops, topic);
+    }
     if keeps_order {
         features.orders.wake();
     }

@@ -241,6 +241,25 @@ async fn a_reset_wakes_a_waiting_pop() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_queue_that_becomes_readable_wakes_a_waiting_pop() {
+    let broker = TestBroker::to_pop(2, "").await;
+    let half_readable = TopicConfig {
+        read_queue_nums: 1,
+        write_queue_nums: 2,
+        ..TopicConfig::named(TOPIC)
+    };
+    ok(broker.put_topic(half_readable, None).await);
+    ok(broker.send_to((TOPIC, 1), "a", &[]).await);
+    let widening = async {
+        pops_wait(&broker, 1).await;
+        broker.topic(TOPIC, 2).await;
+        pops_wait(&broker, 0).await;
+    };
+    let (popped, ()) = tokio::join!(broker.pop(&LONG), widening);
+    assert_eq!(popped.bodies(), ["a"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn woken_pops_that_find_no_room_on_their_connection_take_nothing_and_close_nothing() {
     let broker = TestBroker::to_pop(1, "").await;
     let groups = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];

@@ -135,8 +135,8 @@ impl Clients {
         Ok(OrderStatus::from_json(&self.ask(master, asked, &[])?.body)?)
     }
 
-    /// Fails while a queue of the shape is missing.
-    pub(super) fn routes(&self, shape: &Shape) -> anyhow::Result<Routes> {
+    /// The queues that the NameServer knows now.
+    pub(super) fn published_routes(&self) -> anyhow::Result<Routes> {
         let mut routes = Routes::new();
         for source in Source::ALL {
             for (group, master, queues) in self.route(source.name())? {
@@ -144,6 +144,12 @@ impl Clients {
                 routes.extend((0..queues).map(|id| (Queue { source, group, id }, master.clone())));
             }
         }
+        Ok(routes)
+    }
+
+    /// Fails while a queue of the shape is missing.
+    pub(super) fn routes(&self, shape: &Shape) -> anyhow::Result<Routes> {
+        let routes = self.published_routes()?;
         for queue in Topic::ALL
             .into_iter()
             .flat_map(|topic| queues_of(shape, topic))

@@ -118,9 +118,11 @@ impl Draw {
     /// Adds steps only where they leave the life's pairs as they are.
     fn with_workers(&mut self, life: &Life) -> Life {
         let has_workers = self.chance.below(2) == 0;
+        let mut is_earlier = life.first_shape().earlier.is_some();
         let mut steps = Vec::new();
         for &step in life.steps() {
             let is_change = matches!(step, Step::Change(_));
+            is_earlier &= !matches!(step, Step::Change(Change::Upgrade(_)));
             if has_workers && (is_change || matches!(step, Step::Event(_))) {
                 steps.push(Step::Workers(self.chance.pick(&Habit::ALL)));
                 if self.chance.below(2) == 0 {
@@ -130,9 +132,13 @@ impl Draw {
             steps.push(step);
             if is_change && self.chance.below(100) < FILL_PERCENT {
                 let waiting = [Kind::Delayed, Kind::Timer, Kind::Retried, Kind::InFlight];
-                steps.extend(has_workers.then_some(Step::Jobs));
-                steps.push(Step::Send(self.chance.pick(&waiting), Topic::Orders));
-                steps.push(Step::Event(Event::Fill));
+                let send = Step::Send(self.chance.pick(&waiting), Topic::Orders);
+                // An earlier release gets no message between a change and the next read: 0.2.0 would let a
+                // consumer group begin a new queue at its end.
+                if !is_earlier {
+                    steps.extend(has_workers.then_some(Step::Jobs));
+                    steps.extend([send, Step::Event(Event::Fill)]);
+                }
             }
         }
         Life::of(steps)

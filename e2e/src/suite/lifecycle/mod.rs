@@ -54,6 +54,7 @@ const IN_ORDER: &[&str] = &[
      Read Send(Ordered,Orders) Send(Transactional,Orders) RemoveQueues(Orders) Send(Ordered,Orders) Expire",
     "AddGroup Start Send(Lite,Sessions) Upgrade(V0_2) KeepOrder Read MoveTopic(Sessions) Send(Lite,Sessions) \
      MoveTopic(Orders) MoveTopic(Audit) Read RemoveGroup Send(Ordered,Audit) DeleteConsumer(Pullers) CreateConsumer(Pullers)",
+    "AddGroup Start Send(Transactional,Audit) RemoveGroup KeepOrder AddGroup",
 ];
 /// Lives that join the long run, one for each way in which a stored message could miss its consumer.
 const OF_DELIVERY: &[&str] = &[

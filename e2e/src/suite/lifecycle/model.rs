@@ -179,6 +179,14 @@ impl Message {
         self.fate = self.fate.max(Fate::Released);
     }
 
+    fn leave_volume(&mut self, shape: &Shape) {
+        if self.queue.source.outlives_the_log(shape) {
+            self.fate = self.fate.max(Fate::OnlyInBucket);
+        } else if self.fate == Fate::OnVolume {
+            self.release();
+        }
+    }
+
     /// The administrator has accepted its loss.
     fn give_up(&mut self) {
         self.release();
@@ -431,6 +439,16 @@ impl Model {
         }
     }
 
+    /// A fill has also deleted a file in which the messages that were due may have arrived. Each must still be
+    /// finished, or be reported as lost.
+    pub(super) fn delete_open_file(&mut self) {
+        for message in &mut self.messages {
+            if message.stage == Stage::Due && !message.is_away {
+                message.leave_volume(&self.shape);
+            }
+        }
+    }
+
     pub(super) fn undergo(&mut self, event: Event) {
         match event {
             Event::Expire => {
@@ -450,14 +468,7 @@ impl Model {
                 Event::Expire | Event::Fill if !matches!(message.stage, Stage::Open(_)) => {
                     // The copy that comes again has the retention of a retry topic.
                     message.doubt(Progress::InFlight);
-                    if message.fate == Fate::OnVolume {
-                        let is_retained = message.queue.source.outlives_the_log(shape);
-                        message.fate = if is_retained {
-                            Fate::OnlyInBucket
-                        } else {
-                            Fate::Released
-                        };
-                    }
+                    message.leave_volume(shape);
                 }
                 Event::PassWindow
                     if message.fate == Fate::OnlyInBucket && message.has_lapsed(shape) =>

@@ -63,6 +63,12 @@ pub(crate) trait Driver {
         anyhow::bail!("this driver deletes no log file")
     }
 
+    /// Whether a log has also lost the file to which [`Driver::close_files`] moved it. A volume that is full deletes
+    /// every closed file, and what the brokers write meanwhile can close that one.
+    fn has_deleted_open_file(&self) -> anyhow::Result<bool> {
+        Ok(false)
+    }
+
     /// Runs `rocketmq admin -o json` with the words of a line, and returns its output.
     fn admin(&self, _: &str) -> anyhow::Result<String> {
         anyhow::bail!("this driver has no rocketmq admin")
@@ -142,6 +148,9 @@ impl<D: Driver> Player<'_, D> {
                 self.prepare_for(event)?;
                 self.driver.undergo(event)?;
                 self.model.undergo(event);
+                if event == Event::Fill && self.driver.has_deleted_open_file()? {
+                    self.model.delete_open_file();
+                }
             }
         }
         if self.course.undo.is_none() {
@@ -169,7 +178,7 @@ impl<D: Driver> Player<'_, D> {
         }
         self.driver.close_files()?;
         let clients = self.driver.clients();
-        // A message that is still due after this check arrives in a file that stays.
+        // A message that is still due after this check arrives in the open file, or in a later one.
         check(clients, &mut self.model)?;
         eventually(|| {
             clients.consume_retries(&clients.routes(&self.model.shape)?, &mut self.model)?;
@@ -277,6 +286,7 @@ impl<D: Driver> Player<'_, D> {
     }
 
     fn change(&mut self, change: Change) -> anyhow::Result<()> {
+        let from = self.model.shape;
         let to = self.course.shape;
         if change != Change::Restore {
             self.settle_lists(to)?;
@@ -297,9 +307,15 @@ impl<D: Driver> Player<'_, D> {
             self.insist(change, to)?
         };
         self.model.change(change, to, is_confirmed);
+        let waits_for_transactions =
+            |topic| from.changes_list(to, topic) && self.model.has_open_transactions(topic);
         match change {
             Change::CreateTopic(new) => self.join(|_, topic| topic == new),
             Change::CreateConsumer(new) => self.join(|consumer, _| consumer == new),
+            // A group that returns brings back its open transactions, and the lists that it enters wait for them.
+            Change::AddGroup if Topic::ALL.into_iter().any(waits_for_transactions) => {
+                self.commit_transactions()
+            }
             _ => Ok(()),
         }
     }
@@ -382,7 +398,7 @@ impl<D: Driver> Player<'_, D> {
     fn commit_transactions(&mut self) -> anyhow::Result<()> {
         until_done(LIMIT, "the commit of open transactions", || {
             let clients = self.driver.clients();
-            clients.commit_transactions(&clients.routes(&self.model.shape)?, &mut self.model)
+            clients.commit_transactions(&clients.published_routes()?, &mut self.model)
         })?;
         self.await_due()
     }

@@ -158,6 +158,35 @@ fn the_long_run_covers_every_possible_pair_and_its_lives_are_read_from_their_tex
 }
 
 #[test]
+fn a_fill_releases_a_message_that_was_due_only_if_it_has_deleted_the_open_file() {
+    let mut model = Model::new(Course::new(None).shape);
+    model.acknowledge(0, QUEUE, Stage::Due);
+    model.undergo(Event::Fill);
+    assert_eq!(model.promised().count(), 1);
+    model.delete_open_file();
+    assert_eq!(model.promised().count(), 0);
+    assert!(!model.messages[0].subscribers.is_empty());
+}
+
+#[test]
+fn under_an_earlier_release_the_consumers_read_right_after_each_change() {
+    let lives = Draw::new(LONG.0, true).lives_with_workers(LONG.1);
+    let mut changes = 0;
+    for life in lives.iter().filter(|it| it.first_shape().earlier.is_some()) {
+        let steps: Vec<_> = life.played().map(|(_, step)| step).collect();
+        for pair in steps.windows(2) {
+            match pair[0] {
+                Step::Change(Change::Upgrade(_)) => break,
+                Step::Change(_) => assert_eq!(pair[1], Step::Read, "{life}"),
+                _ => continue,
+            }
+            changes += 1;
+        }
+    }
+    assert!(changes > 0);
+}
+
+#[test]
 fn the_long_lives_keep_order_switch_modes_bound_memory_fill_volumes_change_workers_and_begin_with_each_release()
  {
     let lives: Vec<_> = others().unwrap().into_iter().map(|it| it.1).collect();

@@ -3,9 +3,11 @@
 //! **Invariant:** only a member deletes from its volume. Time passes because files get an earlier modification time,
 //! or because a live key is lowered for a while.
 
+use super::super::clients::group_name;
 use super::super::play::LIMIT;
 use super::manifest::{FILE_BYTES, PADDING};
 use super::site::Site;
+use crate::client::Receipt;
 use crate::cluster::{logs, owner_of, signal};
 use crate::poll::{until, until_done, until_every};
 use crate::report::BrokerReport;
@@ -27,10 +29,13 @@ const QUIET_POLLS: u32 = 5;
 pub(super) const NO_GRACE: (&str, &str) = ("archiveGraceMillis", "0");
 pub(super) const SHORTEST_WINDOW: (&str, &str) = ("archiveRecoveryWindowMillis", "1000");
 
-/// A member, and the first offset of the newest log file that it must delete.
+/// A member whose log has moved on to a new file.
 pub(super) struct Closed {
     member: BrokerReport,
+    /// The first offset of the newest log file that it must delete.
     newest: u64,
+    /// An offset in the file that it then wrote.
+    open: u64,
 }
 
 impl Site {
@@ -41,10 +46,26 @@ impl Site {
     /// Waits until every group has taken a message of this size.
     pub(super) fn pad(&self, bytes: usize) -> anyhow::Result<()> {
         until_done(LIMIT, "a send to every group", || {
-            self.masters()?.iter().try_for_each(|master| {
-                let send = requests::send(&send_header(PADDING, 0), vec![b'.'; bytes]);
-                self.clients.ask(master, send, &[]).map(drop)
-            })
+            self.masters()?
+                .iter()
+                .try_for_each(|master| self.pad_at(master, bytes).map(drop))
+        })
+    }
+
+    /// Returns the message's offset in the log.
+    fn pad_at(&self, master: &str, bytes: usize) -> anyhow::Result<u64> {
+        let send = requests::send(&send_header(PADDING, 0), vec![b'.'; bytes]);
+        let receipt = Receipt::of(&self.clients.ask(master, send, &[])?)?;
+        Ok(receipt.log_offset.try_into()?)
+    }
+
+    /// An offset in the log file that a broker group writes now.
+    fn open_offset(&self, group: &str) -> anyhow::Result<u64> {
+        until_done(LIMIT, "a send to the group", || {
+            let route = self.clients.route(PADDING)?;
+            let found = route.iter().find(|it| group_name(it.0) == group);
+            let (_, master, _) = found.with_context(|| format!("no route has {group}"))?;
+            self.pad_at(master, 1)
         })
     }
 
@@ -60,23 +81,36 @@ impl Site {
 
     /// Moves every log on, and returns the files that hold its messages.
     pub(super) fn close_files(&self) -> anyhow::Result<Vec<Closed>> {
-        let mut old = Vec::new();
+        let mut groups = Vec::new();
         for members in self.report.brokers.chunk_by(|a, b| a.group == b.group) {
             let mut newest = 0;
             for member in members {
                 let files = log_files(&self.volume(member))?;
                 newest = newest.max(files.last().map_or(0, |(start, _)| *start));
             }
-            old.extend(
-                members
-                    .iter()
-                    .cloned()
-                    .map(|member| Closed { member, newest }),
-            );
+            groups.push((members, newest));
         }
         // The file that is being written never expires, and the next may have been prepared.
         (0..7).try_for_each(|_| self.pad(FILE_BYTES / 3))?;
+        let mut old = Vec::new();
+        for (members, newest) in groups {
+            let open = self.open_offset(&members[0].group)?;
+            old.extend(members.iter().cloned().map(|member| Closed {
+                member,
+                newest,
+                open,
+            }));
+        }
         Ok(old)
+    }
+
+    pub(super) fn has_deleted_open_file(&self, old: &[Closed]) -> anyhow::Result<bool> {
+        for Closed { member, open, .. } in old {
+            if log_start(&self.volume(member))? > *open {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub(super) fn expire(&self, old: &[Closed], is_archived: bool) -> anyhow::Result<()> {
@@ -112,7 +146,7 @@ impl Site {
                 until_done(LIMIT, "an upload by every master", || self.flush())?;
             }
             late.clear();
-            for Closed { member, newest } in old {
+            for Closed { member, newest, .. } in old {
                 let volume = self.volume(member);
                 age(&volume, newest + 1)?;
                 let delete = Command::request(request_code::DELETE_EXPIRED_COMMITLOG);

@@ -350,6 +350,10 @@ impl Driver for Host {
         Ok(())
     }
 
+    fn has_deleted_open_file(&self) -> anyhow::Result<bool> {
+        self.site.has_deleted_open_file(&self.closed)
+    }
+
     fn admin(&self, line: &str) -> anyhow::Result<String> {
         self.site.output(&format!("-o json {line}"))
     }

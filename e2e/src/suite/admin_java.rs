@@ -226,7 +226,7 @@ fn cluster(admin: &Admin<'_>) -> anyhow::Result<()> {
     );
     let table = admin.people(&["cluster", "-c", admin.cluster])?;
     ensure!(
-        table.starts_with("CLUSTER") && table.contains("V5_5_0"),
+        table.starts_with("CLUSTER") && table.contains(" 5.5.0 "),
         "{table}"
     );
     admin.refused(&["cluster", "-c", "Nowhere"], "known clusters: JavaCluster")?;

@@ -10,7 +10,7 @@ use super::super::listed::Difference;
 use super::cases::{Case, VALID};
 use super::facts::Facts;
 use super::vary::{Edit, Variation};
-use rmq_protocol::remoting::response_code as code;
+use rmq_protocol::remoting::{request_code, response_code as code};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -157,6 +157,22 @@ impl Trial<'_> {
         self.java.iter().any(|it| it.response.is_known())
     }
 
+    /// Where 5.5 is no judge of a variation, we must do what it does with the unchanged request.
+    fn correct_judge(&mut self, unchanged: &Seen) {
+        let judge = &mut self.java[0];
+        match &self.variation {
+            // It skips such a key, which every release up to 5.3 reads.
+            Variation::Field(path, Edit::CapitalKey) if path.starts_with("/body") => {
+                judge.clone_from(unchanged);
+            }
+            // Every five seconds its replica forgets what it has popped, and would deliver that again.
+            Variation::AtReplica if self.case.code == request_code::POP_MESSAGE => {
+                judge.effect.clone_from(&unchanged.effect);
+            }
+            _ => {}
+        }
+    }
+
     /// Each difference, with the release that shows it.
     fn differences(&self) -> Vec<(usize, String)> {
         // A frame that no release can read has no judge, and a request that was not sent only checks its case.
@@ -211,11 +227,8 @@ pub(super) struct Comparison<'a>(BTreeMap<String, Vec<Trial<'a>>>);
 impl<'a> Comparison<'a> {
     pub(super) fn extend(&mut self, trials: Vec<Trial<'a>>) {
         for mut trial in trials {
-            // 5.5 skips such a key, which every release up to 5.3 reads. So we must do what 5.5 does with the right key.
-            if matches!(&trial.variation, Variation::Field(path, Edit::CapitalKey) if path.starts_with("/body"))
-                && let Some(unchanged) = self.trial(&trial.case.id(), &Variation::Unchanged)
-            {
-                trial.java[0] = unchanged.java[0].clone();
+            if let Some(unchanged) = self.trial(&trial.case.id(), &Variation::Unchanged) {
+                trial.correct_judge(&unchanged.java[0]);
             }
             self.0.entry(trial.case.id()).or_default().push(trial);
         }

@@ -118,6 +118,28 @@ fn a_capital_key_in_a_body_must_be_read_although_the_newer_release_skips_it() {
 }
 
 #[test]
+fn a_pop_at_a_replica_must_have_the_effect_that_it_has_at_javas_master() {
+    let pop = Case {
+        code: request_code::POP_MESSAGE,
+        ..case()
+    };
+    let next_is_first = "0 > 0 offset=0";
+    let next_is_second = "0 > 0 offset=1";
+    let differences = |ours, java| {
+        let trials = [
+            (Variation::Unchanged, [next_is_second, next_is_second, "3"]),
+            (Variation::AtReplica, [ours, java, "3"]),
+        ];
+        let findings = compared(&pop, &trials).findings().into_iter();
+        findings.map(|it| it.difference.what).collect::<String>()
+    };
+    for java in [next_is_first, next_is_second] {
+        assert_eq!(differences(next_is_second, java), "");
+        assert_eq!(differences(next_is_first, java), "then offset 0 for 1");
+    }
+}
+
+#[test]
 fn a_case_that_java_refuses_or_whose_effect_does_not_show_is_a_fault() {
     let is_sound = |sent, unsent| {
         let trials = [

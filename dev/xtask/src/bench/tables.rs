@@ -120,8 +120,8 @@ const SECTIONS: &[Section] = &[
         "catch-up",
         "Catching up from disk",
         "One broker with async flush and one I/O thread takes 10,000 sends a second while a consumer catches up. A lower `coldReadCpuPercent`\n\
-         protects sends further, and slows the consumer.",
-        &[ConsumedPerSecond],
+         protects sends further, and slows the consumer. Latency is that of a send.",
+        &[ConsumedPerSecond, P50Micros, P99Micros],
     ),
     (
         "laptop",

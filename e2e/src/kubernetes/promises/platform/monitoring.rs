@@ -58,6 +58,10 @@ pub(in super::super) fn check(group: &Group<'_>) -> Found {
     // Only such a topic has the metrics of order.
     let ordered = ["topic", "create", "ordered", "-a", "keep.order=true"];
     cluster.admin(&[&ordered[..], &["--cluster", cluster.name()]].concat())?;
+    // Only a consumer group that has a dead letter has their counts.
+    let dead_letters = "%DLQ%billing";
+    cluster.admin(&["topic", "create", dead_letters, "--cluster", cluster.name()])?;
+    cluster.admin(&["send", dead_letters, "hello"])?;
     let mut queries = dashboard_queries(cluster)?;
     let panels = queries.len();
     let alerts: Vec<_> = items(&rules["spec"]["groups"][0]["rules"]).collect();

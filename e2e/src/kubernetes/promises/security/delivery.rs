@@ -128,6 +128,12 @@ fn start(cluster: &RocketMq<'_>, folder: &std::path::Path) -> anyhow::Result<Job
             Library::Java | Library::Go => &endpoints.name_servers,
         };
         let order = format!("{kind} {group} {address} {TOPIC} {login} {LISTENER}");
+        let order = match (consumer.library, consumer.mode) {
+            // This client ignores its group's limit. If a late retry meets the lost master, the client sends it again
+            // with a delay that grows to two hours.
+            (Library::Java, "Pull") => format!("{order} attempts={}", RETRIES + 1),
+            _ => order,
+        };
         jobs.order(consumer.library, &order)?;
         jobs.await_begun(group)?;
     }

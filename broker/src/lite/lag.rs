@@ -216,16 +216,27 @@ impl Lite {
     fn last_scan(self: &Arc<Self>, key: &ScanKey) -> Option<Totals> {
         let mut slow = self.lags.0.lock();
         let last = slow.get_mut(key)?;
-        if last.next_at.is_some_and(|at| at <= Instant::now()) {
-            let lite = Arc::clone(self);
-            let key = key.clone();
-            let capacity = self.shared.settings.get().admin_queue_capacity.get() as usize;
-            let begun = self.shared.process.workers.run(capacity, move || {
-                lite.rescan(key);
-            });
-            last.next_at = last.next_at.filter(|_| begun.is_err());
+        let totals = last.totals;
+        let due_at = last.next_at.take_if(|at| *at <= Instant::now());
+        // The settings and the workers have locks of their own.
+        drop(slow);
+        if due_at.is_some() && !self.start_rescan(key.clone()) {
+            // The next caller tries again.
+            if let Some(last) = self.lags.0.lock().get_mut(key) {
+                last.next_at = last.next_at.or(due_at);
+            }
         }
-        Some(last.totals)
+        Some(totals)
+    }
+
+    /// Returns whether the workers had room for the scan.
+    fn start_rescan(self: &Arc<Self>, key: ScanKey) -> bool {
+        let lite = Arc::clone(self);
+        let capacity = self.shared.settings.get().admin_queue_capacity.get() as usize;
+        let begun = self.shared.process.workers.run(capacity, move || {
+            lite.rescan(key);
+        });
+        begun.is_ok()
     }
 
     /// Scans now, and remembers the result if the scan was slow.
@@ -249,6 +260,23 @@ impl Lite {
             slow.remove(&key);
         }
         totals
+    }
+
+    /// Acts as if a slow scan had found so many messages, and the next one were due. No test can make a scan slow.
+    #[cfg(test)]
+    pub(crate) fn assume_slow_scan(&self, parent: &str, group: &str, messages: i64) {
+        let key = ScanKey {
+            parent: parent.to_owned(),
+            group: group.to_owned(),
+        };
+        let last = SlowScan {
+            totals: Totals {
+                messages,
+                oldest: None,
+            },
+            next_at: Some(Instant::now()),
+        };
+        self.lags.0.lock().insert(key, last);
     }
 }
 

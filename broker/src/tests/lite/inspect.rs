@@ -42,6 +42,17 @@ async fn the_lag_of_a_lite_group_shows_where_that_of_other_groups_does() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_slow_scan_the_last_lag_is_shown_while_the_next_scan_runs() {
+    let broker = lagging().await;
+    let lite = &broker.features().lite;
+    lite.assume_slow_scan("P", "L", 99);
+    assert_eq!(lite.lag("P", "L").unwrap().messages, 99);
+    broker
+        .lite_metric_reaches("rocketmq_consumer_lag_messages", "4")
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tools_see_parents_lite_topics_clients_and_the_worst_lag() {
     let broker = lagging().await;
     let ask =

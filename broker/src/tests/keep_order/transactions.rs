@@ -1,6 +1,7 @@
 //! Transactions that are open when a list is to change.
 
-use rmq_protocol::order::OrderPhase;
+use rmq_protocol::{order::OrderPhase, remoting::response_code};
+use rmq_testing::eventually;
 
 use super::{KEEP, Pair, ok};
 use crate::tests::transaction::{Begun, COMMIT, begin};
@@ -37,7 +38,11 @@ async fn a_change_waits_for_an_open_transaction_so_that_no_later_send_overtakes_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn open_transactions_can_be_given_up_and_then_hold_up_no_later_change() {
     let (Pair { a, b, .. }, begun) = &waiting().await;
-    ok(a.send_stamped("1", "retained").await);
+    // A round that began while the transaction was young may still close the list once.
+    eventually("the list is open", async || {
+        a.send_stamped("1", "retained").await.code == response_code::SUCCESS
+    })
+    .await;
     ok(a.change_order(None, Some("%TRANSACTIONS%")).await);
     b.order_in(OrderPhase::Stable, 2).await;
     ok(a.call(begun.end(COMMIT)).await);

@@ -39,10 +39,11 @@ async fn a_change_waits_for_an_open_transaction_so_that_no_later_send_overtakes_
 async fn open_transactions_can_be_given_up_and_then_hold_up_no_later_change() {
     let (Pair { a, b, .. }, begun) = &waiting().await;
     // A round that began while the transaction was young may still close the list once.
-    eventually("the list is open", async || {
-        a.send_stamped("1", "retained").await.code == response_code::SUCCESS
-    })
-    .await;
+    let sent = eventually("the list is open", async || {
+        let response = a.send_stamped("1", "retained").await;
+        (response.code != response_code::SERVICE_NOT_AVAILABLE).then_some(response)
+    });
+    ok(sent.await);
     ok(a.change_order(None, Some("%TRANSACTIONS%")).await);
     b.order_in(OrderPhase::Stable, 2).await;
     ok(a.call(begun.end(COMMIT)).await);

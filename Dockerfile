@@ -1,7 +1,7 @@
 # The container image, for people with docker. `cargo xtask image` makes the same image without it.
 # Nothing but one static program and its notices: no shell, no library, no package of a distribution.
 #
-#   docker build -t localhost/rocketmq:0.5.0 --build-arg REVISION="$(git rev-parse HEAD)" .
+#   docker build -t localhost/rocketmq:0.6.0 --build-arg REVISION="$(git rev-parse HEAD)" .
 #
 # The toolchain of rust-toolchain.toml: with another one rustup would fetch that first.
 FROM rust:1.95.0-bookworm AS build
@@ -21,7 +21,7 @@ RUN flags="-C target-feature=+crt-static" \
 
 FROM scratch
 COPY --from=build /image/ /
-ARG VERSION=0.5.0
+ARG VERSION=0.6.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="rocketmq" \
       org.opencontainers.image.description="RocketMQ for Kubernetes: NameServer, broker, operator and tools in one program" \

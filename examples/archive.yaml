@@ -11,7 +11,7 @@ kind: RocketMQCluster
 metadata:
   name: orders
 spec:
-  version: 0.5.0
+  version: 0.6.0
   brokers:
     groups: 2
   archive:

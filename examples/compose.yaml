@@ -6,7 +6,7 @@
 # ROCKETMQ_HOST is the IPv4 address on which Docker's host publishes them.
 services:
   rocketmq:
-    image: ${ROCKETMQ_IMAGE:-localhost/rocketmq:0.5.0}
+    image: ${ROCKETMQ_IMAGE:-localhost/rocketmq:0.6.0}
     command:
       - up
       - --container

@@ -11,7 +11,7 @@ kind: RocketMQCluster
 metadata:
   name: joined
 spec:
-  version: 0.5.0
+  version: 0.6.0
   # The cluster name that the existing brokers use.
   clusterName: DefaultCluster
   nameServer:

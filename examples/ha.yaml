@@ -10,7 +10,7 @@ kind: RocketMQCluster
 metadata:
   name: ha
 spec:
-  version: 0.5.0
+  version: 0.6.0
   # Clients use any NameServer that responds. A broker is ready while it is registered with two of three.
   nameServer:
     replicas: 3

@@ -7,7 +7,7 @@ kind: RocketMQCluster
 metadata:
   name: chat
 spec:
-  version: 0.5.0
+  version: 0.6.0
   nameServer:
     replicas: 1
   brokers:

@@ -13,7 +13,7 @@ kind: RocketMQCluster
 metadata:
   name: orders
 spec:
-  version: 0.5.0
+  version: 0.6.0
   # The cluster name, the broker names and the size of the log's files are those of the Java cluster.
   clusterName: DefaultCluster
   brokers:

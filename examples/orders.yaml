@@ -4,7 +4,7 @@ kind: RocketMQCluster
 metadata:
   name: shop
 spec:
-  version: 0.5.0
+  version: 0.6.0
   clusterName: DefaultCluster
   nameServer:
     replicas: 1

@@ -12,7 +12,7 @@ metadata:
   labels:
     environment: production
 spec:
-  version: 0.5.0
+  version: 0.6.0
   # The name that clients and tools see. It cannot be changed later.
   clusterName: production
 

@@ -5,7 +5,7 @@ kind: RocketMQCluster
 metadata:
   name: quickstart
 spec:
-  version: 0.5.0
+  version: 0.6.0
   # The default cluster name of the Java tools.
   clusterName: DefaultCluster
   nameServer:

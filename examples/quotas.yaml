@@ -6,7 +6,7 @@ kind: RocketMQCluster
 metadata:
   name: shop
 spec:
-  version: 0.5.0
+  version: 0.6.0
   security:
     accessControl: Enforced
   # For each user, where its own quota leaves a limit out.

@@ -10,7 +10,7 @@ kind: RocketMQCluster
 metadata:
   name: orders-restored
 spec:
-  version: 0.5.0
+  version: 0.6.0
   # The cluster name and the groups are those of the source. The object's name and namespace are free.
   clusterName: orders
   brokers:

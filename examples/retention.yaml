@@ -9,7 +9,7 @@ kind: RocketMQCluster
 metadata:
   name: shop
 spec:
-  version: 0.5.0
+  version: 0.6.0
   brokers:
     config:
       # Hours for which the volumes hold the log.

@@ -4,7 +4,7 @@ kind: RocketMQCluster
 metadata:
   name: secured
 spec:
-  version: 0.5.0
+  version: 0.6.0
   nameServer:
     replicas: 1
   brokers:

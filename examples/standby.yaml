@@ -9,7 +9,7 @@ kind: RocketMQCluster
 metadata:
   name: orders
 spec:
-  version: 0.5.0
+  version: 0.6.0
   # As in the source; add groups here when you add them there.
   brokers:
     groups: 2

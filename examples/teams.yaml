@@ -4,7 +4,7 @@ apiVersion: rocketmq.rs/v1alpha1
 kind: RocketMQCluster
 metadata: {name: shop, namespace: messaging}
 spec:
-  version: 0.5.0
+  version: 0.6.0
   nameServer: {replicas: 1}
   brokers: {groups: 1, replicasPerGroup: 0}
   security: {accessControl: Enforced, tls: {mode: Required}}

@@ -3,7 +3,7 @@
 # A NameServer's KV configuration is lost with its pod unless `spec.nameServer.storage` is set.
 # `spec.archive` backs the cluster up to object storage, and `spec.restoreFrom` restores it.
 spec:
-  version: 0.5.0
+  version: 0.6.0
 
 # Name of the RocketMQCluster. If empty, the release name is used.
 name: ""

@@ -43,7 +43,7 @@ func startRocketMQ(t *testing.T, topic string) []string {
 		bind = docker
 	}
 	ports := []string{"19876/tcp", "10911/tcp", "5556/tcp"}
-	mq, err := testcontainers.Run(t.Context(), cmp.Or(os.Getenv("ROCKETMQ_IMAGE"), "localhost/rocketmq:0.5.0"),
+	mq, err := testcontainers.Run(t.Context(), cmp.Or(os.Getenv("ROCKETMQ_IMAGE"), "localhost/rocketmq:0.6.0"),
 		testcontainers.WithCmd("up", "--container"),
 		testcontainers.WithExposedPorts(ports...),
 		testcontainers.WithHostConfigModifier(func(host *container.HostConfig) {

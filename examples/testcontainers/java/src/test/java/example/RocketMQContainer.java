@@ -10,7 +10,7 @@ import org.testcontainers.containers.wait.strategy.Wait;
 /** A whole cluster on random ports. */
 public final class RocketMQContainer extends GenericContainer<RocketMQContainer> {
     public RocketMQContainer() {
-        super(System.getenv().getOrDefault("ROCKETMQ_IMAGE", "localhost/rocketmq:0.5.0"));
+        super(System.getenv().getOrDefault("ROCKETMQ_IMAGE", "localhost/rocketmq:0.6.0"));
         withCommand("up", "--container");
         withExposedPorts(19876, 10911, 8081, 5556);
         // Clients need no credentials, so the ports stay on loopback unless Docker runs elsewhere, as it often does in CI.

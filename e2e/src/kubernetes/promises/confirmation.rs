@@ -40,7 +40,7 @@ fn shorten_retention(cluster: &RocketMq<'_>) -> anyhow::Result<()> {
     kube.apply(&topic("9h", ""))?;
     until_stored("9h")?;
     for broker in ["broker-0", "broker-1"] {
-        cluster.admin(&["send", TOPIC, "hello", "--broker", broker])?;
+        cluster.admin(&["send", TOPIC, "hello", "--broker-group", broker])?;
     }
 
     // As in Git: the token arrives with its edit, and then stays.

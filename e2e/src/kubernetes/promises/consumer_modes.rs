@@ -150,7 +150,7 @@ impl Shop<'_> {
             "admin",
             "send",
             TOPIC,
-            "--broker",
+            "--broker-group",
             broker,
             "--namesrv",
             &servers,

@@ -32,7 +32,7 @@ pub(super) fn topic(group: &Group<'_>) -> Found {
     let told = message(&waits, "Ready");
     anyhow::ensure!(told.contains("of moved for movers"), "{told}");
     let after = ["send", "moved", "after", "--count", "10"];
-    cluster.admin(&[&after[..], &["--broker", "broker-1"]].concat())?;
+    cluster.admin(&[&after[..], &["--broker-group", "broker-1"]].concat())?;
     let read = cluster.read_by("movers", "moved")?;
     anyhow::ensure!(read == 110, "{read} messages were read, not 110");
     place(1, "the topic has moved", |topic| is(topic, "Ready"))?;

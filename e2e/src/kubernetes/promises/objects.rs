@@ -41,7 +41,7 @@ spec: {{cluster: {name}, quota: {{readBytesPerSecond: 1Mi}}}}
     cluster.send_and_count("kept", 4, 4)?;
     cluster.patch(r#"{"spec":{"brokers":{"groups":2}}}"#)?;
     cluster.until_ready(CHANGE)?;
-    let later = |topic: &str| cluster.admin(&["send", topic, "x", "--broker", "broker-1"]);
+    let later = |topic: &str| cluster.admin(&["send", topic, "x", "--broker-group", "broker-1"]);
     later("kept")?;
     later("Gone_Topic")?;
     retention_and_quotas(cluster)?;

@@ -44,7 +44,7 @@ pub(super) fn drained(group: &Group<'_>) -> Found {
     let create = ["topic", "create", "t", "--cluster", cluster.name()];
     cluster.admin(&[&create[..], &["--queues", "1"]].concat())?;
     cluster.admin(&["group", "create", "billing", "--cluster", cluster.name()])?;
-    let send = ["send", "t", "hello", "--broker", "broker-1"];
+    let send = ["send", "t", "hello", "--broker-group", "broker-1"];
     let read = |wanted: usize| -> anyhow::Result<()> {
         let read = cluster.read_by("billing", "t")?;
         anyhow::ensure!(read == wanted, "{read} messages were read, not {wanted}");

@@ -132,7 +132,7 @@ pub(super) fn reversals(kube: &KubeCluster) -> Found {
     })?;
     owner.scale(1)?;
     owner.until_kept("broker-1", "it lists this group")?;
-    cluster.admin(&["send", TOPIC, "unread", "--broker", "broker-1"])?;
+    cluster.admin(&["send", TOPIC, "unread", "--broker-group", "broker-1"])?;
     owner.scale(2)?;
     owner.until_groups(2)?;
     owner.until_listed(&[TOPIC], 1, &["broker-0", "broker-1"])?;
@@ -159,7 +159,7 @@ pub(super) fn reversals(kube: &KubeCluster) -> Found {
         "send",
         &cluster.new_topic()?,
         "again",
-        "--broker",
+        "--broker-group",
         "broker-1",
     ])?;
     Ok(String::new())

@@ -70,7 +70,13 @@ pub(super) fn groups_out(group: &Group<'_>) -> Found {
     let seconds = started.elapsed().as_secs_f64();
     same_pods(&before, &cluster.pods()?)?;
     cluster.until_ready(CHANGE)?;
-    cluster.admin(&["send", "orders", "of the new group", "--broker", "broker-1"])?;
+    cluster.admin(&[
+        "send",
+        "orders",
+        "of the new group",
+        "--broker-group",
+        "broker-1",
+    ])?;
     let route = cluster.admin(&["topic", "route", "orders"])?;
     anyhow::ensure!(
         route.contains("broker-0") && route.contains("broker-1"),
@@ -115,7 +121,7 @@ pub(super) fn groups_stay(group: &Group<'_>) -> Found {
     let started = Instant::now();
     cluster.until_ready(CHANGE)?;
     let seconds = started.elapsed().as_secs_f64();
-    cluster.admin(&["send", "orders", "again", "--broker", "broker-1"])?;
+    cluster.admin(&["send", "orders", "again", "--broker-group", "broker-1"])?;
     let read = cluster.read_by("billing", "orders")?;
     anyhow::ensure!(read == 5, "{read} messages were left, not 5");
     same_pods(&before, &cluster.pods()?)?;
@@ -129,7 +135,7 @@ fn make_backlog(cluster: &RocketMq<'_>) -> anyhow::Result<()> {
     let create = ["topic", "create", "orders", "--queues", "1"];
     cluster.admin(&[&create[..], &["--cluster", name]].concat())?;
     cluster.admin(&["group", "create", "billing", "--cluster", name])?;
-    let send = ["send", "orders", "hello", "--broker", "broker-1"];
+    let send = ["send", "orders", "hello", "--broker-group", "broker-1"];
     cluster.admin(&send)?;
     cluster.read_by("billing", "orders")?;
     cluster.admin(&[&send[..], &["--count", "4"]].concat())?;
@@ -142,7 +148,8 @@ fn until_drains(cluster: &RocketMq<'_>, name: &str) -> anyhow::Result<()> {
     let what = "the group drains";
     let drains = |group: &Value| group["status"]["drain"]["phase"] == "Draining";
     cluster.kube.until_object(group, CHANGE, what, drains)?;
-    let refused = cluster.try_admin(&["send", "orders", "too late", "--broker", "broker-1"])?;
+    let refused =
+        cluster.try_admin(&["send", "orders", "too late", "--broker-group", "broker-1"])?;
     anyhow::ensure!(
         !refused.ok,
         "a group that drains took a send: {}",

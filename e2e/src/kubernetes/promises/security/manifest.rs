@@ -41,8 +41,8 @@ pub(in super::super) fn check(kube: &KubeCluster) -> Found {
     cluster.patch(r#"{"spec":{"brokers":{"groups":2}}}"#)?;
     cluster.until_ready(CHANGE)?;
     for account in [&shop, &rotated] {
-        account.may(&[SEND, &["--broker", "broker-0"]].concat())?;
-        account.may(&[SEND, &["--broker", "broker-1"]].concat())?;
+        account.may(&[SEND, &["--broker-group", "broker-0"]].concat())?;
+        account.may(&[SEND, &["--broker-group", "broker-1"]].concat())?;
     }
     let no_overlap = r#"--patch={"spec":{"passwordOverlap":"0s"}}"#;
     kubectl(

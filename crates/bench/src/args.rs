@@ -257,7 +257,7 @@ pub struct PullShape {
     /// Consumer group name
     #[arg(
         long = "consumer-group",
-        alias = "group",
+        visible_alias = "group",
         default_value = "bench-consumer"
     )]
     pub group: String,
@@ -332,7 +332,7 @@ pub struct LatencyArgs {
     /// Consumer group name
     #[arg(
         long = "consumer-group",
-        alias = "group",
+        visible_alias = "group",
         default_value = "bench-consumer"
     )]
     pub group: String,

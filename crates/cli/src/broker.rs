@@ -43,7 +43,7 @@ pub(crate) struct BrokerArgs {
     #[arg(long)]
     enable_proxy: bool,
     /// Configuration file of the embedded proxy: Java's rmq-proxy.json, or YAML
-    #[arg(long, alias = "pc", value_name = "FILE", requires = "enable_proxy")]
+    #[arg(long, value_name = "FILE", requires = "enable_proxy")]
     proxy_config: Option<PathBuf>,
 }
 

@@ -32,10 +32,10 @@ pub(crate) struct ProxyArgs {
     role: RoleArgs,
     /// NameServer addresses, such as host1:9876;host2:9876 [default: namesrvAddr in the
     /// configuration file, or the NAMESRV_ADDR environment variable]
-    #[arg(short = 'n', long, aliases = ["namesrv", "namesrvAddr"], value_name = "ADDRS")]
+    #[arg(short = 'n', long, alias = "namesrvAddr", value_name = "ADDRS")]
     namesrv_addr: Option<String>,
     /// Java's -pm
-    #[arg(long, alias = "proxyMode", hide = true)]
+    #[arg(long = "proxyMode", hide = true)]
     proxy_mode: Option<String>,
     /// Java's -bc
     #[arg(long = "brokerConfigPath", hide = true)]
@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(plain.name_servers, ["10.0.0.1:9876"]);
         assert_eq!(plain.listen.port(), 18_081);
         let more = [
-            "--namesrv",
+            "--namesrv-addr",
             "127.0.0.1:1;127.0.0.1:2",
             "--listen",
             "127.0.0.1:9",

@@ -42,11 +42,11 @@ pub struct CompareArgs {
     pub command: Option<String>,
     /// HOST:PORT of the reference server, such as a Java broker or another build [default: start
     /// the floor broker, which does only the work that no server can avoid]
-    #[arg(long, alias = "with", value_name = "ADDR")]
+    #[arg(long, value_name = "ADDR")]
     pub against: Option<String>,
     /// Process ID of the reference server, for CPU and memory usage [default: the local process
     /// that listens on the port]
-    #[arg(long, alias = "with-pid", value_name = "PID")]
+    #[arg(long, value_name = "PID")]
     pub against_pid: Option<u32>,
     /// For gRPC workloads: the broker behind the measured proxy, on which the topic, groups and
     /// messages are created

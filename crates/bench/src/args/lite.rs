@@ -45,7 +45,7 @@ pub struct LiteArgs {
     /// Consumer group name
     #[arg(
         long = "consumer-group",
-        alias = "group",
+        visible_alias = "group",
         default_value = "bench-lite-consumer"
     )]
     pub group: String,

@@ -27,12 +27,7 @@ enum ClusterVerb {
     /// Stop expecting a broker group, or its stopped members, after removing them on purpose
     Forget {
         /// Name of the broker group
-        #[arg(
-            short_alias = 'g',
-            long = "broker-group",
-            alias = "group",
-            value_name = "NAME"
-        )]
+        #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
         group: BrokerName,
     },
 }

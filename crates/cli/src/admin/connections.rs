@@ -22,7 +22,7 @@ pub(super) struct ConnectionsArgs {
     #[arg(
         short = 'g',
         long = "consumer-group",
-        alias = "group",
+        visible_alias = "group",
         value_name = "GROUP"
     )]
     group: Option<GroupName>,

@@ -36,12 +36,14 @@ pub(super) struct ConsumeArgs {
     #[arg(help = time::position_help!("Where to start in each queue that has no offset of --consumer-group; latest unless given"))]
     #[arg(long, value_name = "POSITION", value_parser = time::position, conflicts_with_all = ["since", "offset"])]
     from: Option<Position>,
-    #[arg(long, hide = true, conflicts_with = "offset")]
+    /// The same as --from with an age or a time
+    #[arg(long, value_name = "TIME", conflicts_with = "offset")]
     since: Option<String>,
-    #[arg(long, hide = true)]
+    /// The same as --from offset:N
+    #[arg(long, value_name = "N")]
     offset: Option<u64>,
     /// Show only messages with these tags, such as 'red || blue'
-    #[arg(long, value_name = "TAGS", alias = "tag", conflicts_with = "sql")]
+    #[arg(long, value_name = "TAGS", conflicts_with = "sql")]
     tags: Option<String>,
     /// Show only messages whose properties match, such as 'price > 3'
     #[arg(long, value_name = "SQL92")]
@@ -50,7 +52,7 @@ pub(super) struct ConsumeArgs {
     #[arg(
         short = 'g',
         long = "consumer-group",
-        alias = "group",
+        visible_alias = "group",
         value_name = "GROUP"
     )]
     group: Option<GroupName>,
@@ -58,12 +60,7 @@ pub(super) struct ConsumeArgs {
     #[arg(long, requires = "group")]
     no_commit: bool,
     /// Read only from the broker with this name
-    #[arg(
-        short = 'b',
-        long = "broker-group",
-        alias = "broker",
-        value_name = "NAME"
-    )]
+    #[arg(short = 'b', long = "broker-group", value_name = "NAME")]
     broker: Option<String>,
     /// Read only from this queue
     #[arg(short = 'q', long, value_name = "N")]

@@ -76,12 +76,7 @@ enum ControllerVerb {
     /// Remove permanently lost members of a broker group from the controllers' state
     Forget {
         /// Name or index of the broker group
-        #[arg(
-            short_alias = 'g',
-            long = "broker-group",
-            alias = "group",
-            value_name = "NAME"
-        )]
+        #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
         group: BrokerName,
         /// ID that the controllers assigned to the member; can be repeated
         #[arg(long, value_name = "ID", required = true)]

@@ -40,7 +40,7 @@ pub(super) struct HoldingsArgs {
     #[arg(
         short = 'g',
         long = "consumer-group",
-        alias = "group",
+        visible_alias = "group",
         value_name = "GROUP",
         conflicts_with = "topic"
     )]

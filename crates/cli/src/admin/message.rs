@@ -52,7 +52,6 @@ pub(super) struct MessageArgs {
     #[arg(
         short = 'b',
         long = "broker-group",
-        alias = "broker",
         value_name = "NAME",
         requires = "by_queue"
     )]

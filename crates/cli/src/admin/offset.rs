@@ -36,7 +36,7 @@ pub(super) struct SkipArgs {
     #[arg(
         short = 'g',
         long = "consumer-group",
-        alias = "group",
+        visible_alias = "group",
         value_name = "GROUP"
     )]
     group: GroupName,
@@ -44,12 +44,7 @@ pub(super) struct SkipArgs {
     #[arg(short = 't', long, value_name = "TOPIC", value_parser = TopicName::parse_for_reader)]
     topic: TopicName,
     /// Name of the broker; needed if several brokers have the queue
-    #[arg(
-        short = 'b',
-        long = "broker-group",
-        alias = "broker",
-        value_name = "NAME"
-    )]
+    #[arg(short = 'b', long = "broker-group", value_name = "NAME")]
     broker: Option<String>,
     /// Queue ID
     #[arg(short = 'q', long, value_name = "N")]
@@ -69,7 +64,7 @@ pub(super) struct ResetArgs {
     #[arg(
         short = 'g',
         long = "consumer-group",
-        alias = "group",
+        visible_alias = "group",
         value_name = "GROUP"
     )]
     group: GroupName,
@@ -82,7 +77,6 @@ pub(super) struct ResetArgs {
     #[arg(
         short = 'b',
         long = "broker-group",
-        alias = "broker",
         value_name = "NAME",
         requires = "queue"
     )]
@@ -98,8 +92,8 @@ pub(super) struct ResetArgs {
 /// Where a reset goes, in a queue or in a lite topic.
 #[derive(Debug, clap::Args)]
 pub(super) struct Destination {
-    /// Where to go on: earliest, latest, an age such as 10m, a time such as 2026-01-31T12:00:00Z,
-    /// last:10 of each queue, or offset:42 in one queue or lite topic
+    /// Where to go on: earliest (or first), latest (or last), an age such as 10m, a time such as
+    /// 2026-01-31T12:00:00Z, last:10 of each queue, or offset:42 in one queue or lite topic
     #[arg(
         long,
         value_name = "POSITION",
@@ -108,9 +102,11 @@ pub(super) struct Destination {
         conflicts_with_all = ["since", "offset"]
     )]
     to: Option<ResetTo>,
-    #[arg(long, hide = true, conflicts_with = "offset")]
+    /// The same as --to with an age or a time
+    #[arg(long, value_name = "TIME", conflicts_with = "offset")]
     since: Option<String>,
-    #[arg(long, hide = true)]
+    /// The same as --to offset:N
+    #[arg(long, value_name = "N")]
     offset: Option<u64>,
 }
 

@@ -257,7 +257,7 @@ fn remarks(broker: &str, replication: &ReplicationView) -> Vec<String> {
         lines.push(format!(
             "{broker}: replica {} cannot catch up because the master has deleted the data it \
              needs. It sets its log aside and copies the whole log again. If it or its master is \
-             Java's, or it is of an older release, stop it, empty its data directory and restart \
+             Java's, stop it, empty its data directory and restart \
              it (on Kubernetes, use a ReplaceReplica operation)",
             replica.id
         ));

@@ -9,7 +9,12 @@ pub(super) struct ScopeArgs {
     #[arg(short = 'c', long, value_name = "NAME", conflicts_with = "broker")]
     cluster: Option<ClusterName>,
     /// Use only this broker, by name or address; can be repeated
-    #[arg(short = 'b', long, alias = "broker-group", value_name = "NAME|ADDRESS")]
+    #[arg(
+        short = 'b',
+        long,
+        visible_alias = "broker-group",
+        value_name = "NAME|ADDRESS"
+    )]
     broker: Vec<BrokerRef>,
 }
 

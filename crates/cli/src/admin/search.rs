@@ -21,10 +21,10 @@ pub(super) const PRINTED_BY_DEFAULT: u64 = 100;
 #[group(id = "search")]
 pub(super) struct SearchArgs {
     /// Earliest store time: earliest, an age such as 10m, or a time such as 2026-01-31T12:00:00Z
-    #[arg(long, value_name = "TIME", alias = "since")]
+    #[arg(long, value_name = "TIME", visible_alias = "since")]
     from: Option<String>,
     /// Latest store time: latest, an age or a time
-    #[arg(long, value_name = "TIME", alias = "until")]
+    #[arg(long, value_name = "TIME", visible_alias = "until")]
     to: Option<String>,
     /// Only messages with these tags, such as 'red || blue'
     #[arg(long, value_name = "TAGS")]

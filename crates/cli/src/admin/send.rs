@@ -49,10 +49,10 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["delay", "deliver_at", "priority", "lite_topic", "broker", "queue"])]
     message_group: Option<String>,
     /// Message tag
-    #[arg(long, value_name = "TAG", alias = "tag")]
+    #[arg(long, value_name = "TAG")]
     tags: Option<String>,
     /// Message keys for later lookup, separated by spaces
-    #[arg(short = 'k', long, value_name = "KEYS", alias = "key")]
+    #[arg(short = 'k', long, value_name = "KEYS")]
     keys: Option<String>,
     /// Message property; can be repeated
     #[arg(short = 'p', long = "property", value_name = "NAME=VALUE", value_parser = pair)]
@@ -70,12 +70,7 @@ pub(super) struct SendArgs {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["delay", "deliver_at", "priority", "broker", "queue"])]
     lite_topic: Option<LiteName>,
     /// Send only to the broker with this name
-    #[arg(
-        short = 'b',
-        long = "broker-group",
-        alias = "broker",
-        value_name = "NAME"
-    )]
+    #[arg(short = 'b', long = "broker-group", value_name = "NAME")]
     broker: Option<String>,
     /// Send only to this queue
     #[arg(short = 'q', long, value_name = "N")]

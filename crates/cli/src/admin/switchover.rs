@@ -17,12 +17,7 @@ use super::{
 #[derive(Debug, clap::Args)]
 pub(super) struct SwitchoverArgs {
     /// Name or index of the broker group, as shown by `admin status`
-    #[arg(
-        short_alias = 'g',
-        long = "broker-group",
-        alias = "group",
-        value_name = "NAME"
-    )]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: BrokerName,
     /// ID that the controllers assigned to the new master [default: the replica with the least lag]
     #[arg(long, value_name = "ID")]
@@ -134,12 +129,7 @@ fn text(view: &SwitchoverView) -> String {
 #[derive(Debug, clap::Args)]
 pub(super) struct ElectArgs {
     /// Name or index of the broker group
-    #[arg(
-        short_alias = 'g',
-        long = "broker-group",
-        alias = "group",
-        value_name = "NAME"
-    )]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: BrokerName,
     /// ID that the controllers assigned to the member to elect [default: a member that has every
     /// message]
@@ -203,7 +193,7 @@ pub(super) async fn elect(
     })
 }
 
-/// What to do after a refused election. Java controllers and earlier releases give no cause.
+/// What to do after a refused election. Java controllers give no cause.
 fn next_step(name: &BrokerName, group: &ReplicasInfo) -> String {
     let elect = |id: &dyn std::fmt::Display| {
         format!("rocketmq admin elect --broker-group {name} --to {id} --acknowledge-data-loss")

@@ -12,7 +12,7 @@ macro_rules! position_help {
     ($purpose:literal) => {
         concat!(
             $purpose,
-            ": earliest, latest, offset:42, last:10, an age such as 10m, or a time such as 2026-01-31T12:00:00Z"
+            ": earliest (or first), latest (or last), offset:42, last:10, an age such as 10m, or a time such as 2026-01-31T12:00:00Z"
         )
     };
 }
@@ -59,7 +59,7 @@ pub(super) fn due(text: &str) -> Result<Timestamp, InvalidTime> {
     }
 }
 
-/// Reads an offset for a flag that has always taken the number alone.
+/// Reads an offset for a flag that takes no other position, so the number alone is enough.
 pub(super) fn offset(text: &str) -> anyhow::Result<u64> {
     match (text.parse(), position(text)) {
         (Ok(offset), _) => Ok(offset),

@@ -269,7 +269,8 @@ fn topics_text(view: &TopicsView) -> String {
         .column("IN/S", |it| rate(it.rate))
         .render();
     let lacks_sizes = view.topics.iter().any(|it| it.bytes.is_none());
-    let note = "a figure is missing where a broker runs Java or an earlier version, or has the messages only in its archive";
+    let note =
+        "a figure is missing where a broker runs Java, or has the messages only in its archive";
     let notes = Vec::from_iter(lacks_sizes.then(|| note.to_owned()));
     with_rest(table, view.topics.len(), view.total, &notes)
 }

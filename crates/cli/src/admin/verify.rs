@@ -28,9 +28,8 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 pub(super) struct MemberArgs {
     /// Use only the members of this broker group, by name or index
     #[arg(
-        short_alias = 'g',
         long = "broker-group",
-        alias = "group",
+        visible_alias = "group",
         value_name = "NAME",
         conflicts_with = "broker"
     )]
@@ -182,9 +181,7 @@ impl LogView {
 fn explain(error: &VerifyError) -> String {
     match error {
         VerifyError::Ask(cause) if cause.is_unsupported() => {
-            "this broker cannot verify its log; upgrade it, or verify its store directory with \
-             --store"
-                .into()
+            "this broker cannot verify its log; verify its store directory with --store".into()
         }
         other => other.to_string(),
     }

@@ -18,12 +18,7 @@ use crate::{
 #[derive(Debug, clap::Args)]
 pub(super) struct RestoreArgs {
     /// Broker group to restore [default: the only one]
-    #[arg(
-        short_alias = 'g',
-        long = "broker-group",
-        alias = "group",
-        value_name = "NAME"
-    )]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: Option<String>,
     /// Store directory to fill. It must be empty, or hold an interrupted restore
     #[arg(long, value_name = "DIR")]

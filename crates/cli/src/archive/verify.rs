@@ -27,12 +27,7 @@ use crate::{
 #[derive(Debug, clap::Args)]
 pub(super) struct VerifyArgs {
     /// Verify only this broker group
-    #[arg(
-        short_alias = 'g',
-        long = "broker-group",
-        alias = "group",
-        value_name = "NAME"
-    )]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: Option<String>,
     /// Objects to download and check at a time
     #[arg(

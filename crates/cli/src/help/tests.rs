@@ -1,6 +1,8 @@
 //! The rules that every command's help and flags follow.
 
-use clap::{Command, CommandFactory as _};
+use std::collections::BTreeSet;
+
+use clap::{Arg, Command, CommandFactory as _};
 
 use super::{arranged, examples, sections};
 
@@ -96,13 +98,12 @@ fn a_long_list_of_commands_is_sorted_into_sections() {
 }
 
 #[test]
-fn no_help_shows_an_old_spelling_or_the_flags_of_the_connection() {
+fn no_help_shows_the_flags_of_the_connection() {
     for (path, command) in commands() {
         let shown = command.get_arguments().filter(|it| !it.is_hide_set());
-        for flag in shown.filter_map(clap::Arg::get_long) {
-            let is_old = ["group", "since", "until"].contains(&flag);
+        for flag in shown.filter_map(Arg::get_long) {
             assert!(
-                !is_old && (!flag.starts_with("tls") || path == "rocketmq context set"),
+                !flag.starts_with("tls") || path == "rocketmq context set",
                 "{path} --{flag}"
             );
         }
@@ -110,12 +111,77 @@ fn no_help_shows_an_old_spelling_or_the_flags_of_the_connection() {
 }
 
 #[test]
-fn both_kinds_of_group_can_still_be_given_as_group() {
+fn the_help_lists_group_as_a_spelling_of_both_kinds_of_group() {
     for (path, command) in commands() {
         let flags = command.get_arguments();
         for flag in flags.filter(|it| it.get_id() == "group" && !it.is_positional()) {
-            let aliases = flag.get_all_aliases().unwrap_or_default();
-            assert!(aliases.contains(&"group"), "{path}: add alias = \"group\"");
+            let aliases = flag.get_visible_aliases().unwrap_or_default();
+            assert!(
+                aliases.contains(&"group"),
+                "{path}: add visible_alias = \"group\""
+            );
         }
     }
+}
+
+/// The flags, values and subcommands that `command` accepts, and that neither its help nor `rocketmq options` lists.
+fn unlisted(command: &Command) -> BTreeSet<String> {
+    let mut accepted = BTreeSet::new();
+    let mut listed = BTreeSet::new();
+    for arg in command.get_arguments() {
+        let longs = |names: Option<Vec<&str>>| {
+            let names = names.into_iter().flatten().chain(arg.get_long());
+            names.map(|it| format!("--{it}")).collect::<Vec<_>>()
+        };
+        let shorts = |names: Option<Vec<char>>| {
+            let names = names.into_iter().flatten().chain(arg.get_short());
+            names.map(|it| format!("-{it}")).collect::<Vec<_>>()
+        };
+        accepted.extend(longs(arg.get_all_aliases()));
+        accepted.extend(shorts(arg.get_all_short_aliases()));
+        if !arg.is_hide_set() || super::is_folded(arg) {
+            listed.extend(longs(arg.get_visible_aliases()));
+            listed.extend(shorts(arg.get_visible_short_aliases()));
+        }
+        for value in arg.get_possible_values() {
+            accepted.extend(value.get_name_and_aliases().map(str::to_owned));
+            listed.extend((!value.is_hide_set()).then(|| value.get_name().to_owned()));
+        }
+    }
+    for child in command.get_subcommands() {
+        let names = child.get_all_aliases().chain([child.get_name()]);
+        accepted.extend(names.map(str::to_owned));
+        if !child.is_hide_set() {
+            let names = child.get_name_and_visible_aliases().into_iter();
+            listed.extend(names.map(str::to_owned));
+        }
+    }
+    &accepted - &listed
+}
+
+#[test]
+fn the_help_hides_only_the_options_of_java_and_those_for_child_processes() {
+    let of_java = "--configFile --namesrvAddr --printConfigItem --printImportantConfig -m";
+    let server = format!("{of_java} --stop-with-stdin");
+    let expected = |path: &str| match path {
+        "rocketmq broker" => server.clone(),
+        "rocketmq namesrv" | "rocketmq controller" => format!("{server} -n"),
+        "rocketmq proxy" => format!("{server} --proxyMode --brokerConfigPath"),
+        "rocketmq console" => "--in-container --stop-with-stdin".to_owned(),
+        "rocketmq bench floor" => "--until-stdin-ends".to_owned(),
+        _ => String::new(),
+    };
+    let mut faults = Vec::new();
+    for (path, command) in commands() {
+        let allowed = expected(&path);
+        let allowed: BTreeSet<_> = allowed.split_whitespace().map(str::to_owned).collect();
+        let found = unlisted(&command);
+        if found != allowed {
+            faults.push(format!("{path} hides {found:?}, and not {allowed:?}"));
+        }
+    }
+    assert!(
+        faults.is_empty(),
+        "list each spelling in the help, or remove it: {faults:#?}"
+    );
 }

@@ -30,7 +30,7 @@ pub(super) struct RestartArgs {
     /// Name of the RocketMQCluster
     cluster: String,
     /// Restart only this broker group, such as 0 or broker-0
-    #[arg(long = "broker-group", alias = "group", value_name = "NAME")]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: Option<String>,
     /// Restart only this pod
     #[arg(long, value_name = "NAME", conflicts_with = "group")]
@@ -45,7 +45,7 @@ pub(super) struct SwitchoverArgs {
     /// Name of the RocketMQCluster
     cluster: String,
     /// Broker group, by index or name, such as 0 or broker-0
-    #[arg(long = "broker-group", alias = "group", value_name = "NAME")]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: String,
     /// Pod to promote to master [default: the most suitable replica]
     #[arg(long, value_name = "POD")]
@@ -60,7 +60,7 @@ pub(super) struct ElectArgs {
     /// Name of the RocketMQCluster
     cluster: String,
     /// Broker group, by index or name, such as 0 or broker-0
-    #[arg(long = "broker-group", alias = "group", value_name = "NAME")]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: String,
     /// Pod whose log is kept; choose the current master to make a diverged member follow it
     #[arg(long, value_name = "POD")]
@@ -94,7 +94,7 @@ pub(super) struct GroupArgs {
     /// Name of the RocketMQCluster
     cluster: String,
     /// Broker group, by index or name, such as 0 or broker-0
-    #[arg(long = "broker-group", alias = "group", value_name = "NAME")]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: String,
     #[command(flatten)]
     follow: Follow,
@@ -106,7 +106,7 @@ pub(super) struct CutOverArgs {
     /// Name of the RocketMQCluster
     cluster: String,
     /// Broker group, by index or name, such as 0 or broker-a
-    #[arg(long = "broker-group", alias = "group", value_name = "NAME")]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: String,
     /// Topics whose producers rely on the order of messages; their sends pause instead of moving to another group
     #[arg(
@@ -132,7 +132,7 @@ pub(super) struct UncordonArgs {
     /// Name of the RocketMQCluster
     cluster: String,
     /// Broker group, by index or name, such as 0 or broker-0
-    #[arg(long = "broker-group", alias = "group", value_name = "NAME")]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: String,
 }
 
@@ -163,7 +163,7 @@ pub(super) struct ResetArgs {
     /// Name of the RocketMQCluster
     cluster: String,
     /// Name of the consumer group
-    #[arg(long, alias = "group", value_name = "GROUP")]
+    #[arg(long, visible_alias = "group", value_name = "GROUP")]
     consumer_group: String,
     /// Name of the topic
     #[arg(long, value_name = "NAME")]

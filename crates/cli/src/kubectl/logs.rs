@@ -19,7 +19,7 @@ pub(super) struct LogsArgs {
     #[arg(long, value_name = "PART", value_parser = ["namesrv", "controller", "broker", "proxy", "console", "dashboard"])]
     part: Option<String>,
     /// Show only this broker group, such as 0 or broker-0
-    #[arg(long = "broker-group", alias = "group", value_name = "NAME")]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     group: Option<String>,
     /// Show only masters
     #[arg(long)]

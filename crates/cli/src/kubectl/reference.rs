@@ -23,15 +23,15 @@ is 0 on success, 1 on failure and 2 for invalid arguments.
 
 | Form | Meaning |
 |---|---|
-| `earliest` | The oldest message |
-| `latest` | After the newest message |
+| `earliest` or `first` | The oldest message |
+| `latest` or `last` | After the newest message |
 | `10m`, `1h30m`, `'2 days ago'` | That long ago |
 | `2026-01-31T12:00:00Z`, `'2026-01-31 12:00'`, `1769860800000` | That time; without an offset, in this host's time zone |
 | `offset:42` | That offset of a queue |
 | `last:10` | Ten messages before the end; for `consume`, of each queue. A reset does not take it |
 
-An argument shown as `<TIME>` takes only the first four forms. `first`, `last`, `--since`, `--until` and, for a start or a reset,
-`--offset` are also accepted, but the help does not list them.
+An argument shown as `<TIME>` takes only the first four forms. Some commands also take `--since`, `--until` or `--offset`, as
+other tools do; their tables list these.
 
 ## The two kinds of group
 
@@ -193,6 +193,9 @@ fn row(arg: &Arg) -> String {
     });
     if takes_values {
         description.extend(values);
+    }
+    for alias in arg.get_visible_aliases().unwrap_or_default() {
+        write!(description, " Also spelled `--{alias}`.").unwrap();
     }
     if let Some(variable) = arg.get_env() {
         write!(description, " Environment: `{}`.", variable.display()).unwrap();

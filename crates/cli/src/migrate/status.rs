@@ -34,12 +34,7 @@ pub(super) struct NewBrokers {
     #[arg(long, value_name = "ADDRESSES")]
     controllers: Option<String>,
     /// Name of the broker group [default: every group that is found]
-    #[arg(
-        short_alias = 'g',
-        long = "broker-group",
-        alias = "group",
-        value_name = "NAME"
-    )]
+    #[arg(long = "broker-group", visible_alias = "group", value_name = "NAME")]
     pub(super) group: Option<BrokerName>,
 }
 

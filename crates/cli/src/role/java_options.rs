@@ -7,7 +7,7 @@ use std::ffi::OsString;
 const PROXY: &[(&str, &str)] = &[
     ("-pc", "--config"),
     ("--proxyConfigPath", "--config"),
-    ("-pm", "--proxy-mode"),
+    ("-pm", "--proxyMode"),
     ("-bc", "--brokerConfigPath"),
 ];
 const BROKER_WITH_PROXY: &[(&str, &str)] = &[

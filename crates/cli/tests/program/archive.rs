@@ -167,7 +167,9 @@ async fn a_refused_restore_leaves_its_folder_as_it_was() {
     group.upload(&[order("a", 10)]).await;
     let store = archive.dir.path().join("store");
     let restore = archive.args(&["restore", "--store", store.to_str().unwrap()]);
-    assert!(refusal(&[&restore[..], &["-g", "nope"]].concat()).contains("no group nope"));
+    assert!(
+        refusal(&[&restore[..], &["--broker-group", "nope"]].concat()).contains("no group nope")
+    );
     assert!(!store.exists());
 
     std::fs::create_dir_all(store.join("photos")).unwrap();

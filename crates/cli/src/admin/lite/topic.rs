@@ -48,7 +48,8 @@ pub(in crate::admin) struct MessagesArgs {
     /// Where to start: earliest, offset:42 or last:10 [default: the last messages, as many as --max]
     #[arg(long, value_name = "POSITION", value_parser = crate::admin::time::position, conflicts_with = "offset")]
     from: Option<Position>,
-    #[arg(long, hide = true, value_parser = clap::value_parser!(i64).range(0..))]
+    /// The same as --from offset:N
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(0..))]
     offset: Option<i64>,
     /// Maximum number of messages from each broker
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]

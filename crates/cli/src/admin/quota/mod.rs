@@ -44,7 +44,7 @@ struct SubjectArgs {
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
     /// The quota of this consumer group
-    #[arg(long = "consumer-group", alias = "group", value_name = "GROUP")]
+    #[arg(long = "consumer-group", visible_alias = "group", value_name = "GROUP")]
     group: Option<String>,
 }
 

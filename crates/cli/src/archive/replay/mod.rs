@@ -55,7 +55,7 @@ pub(super) struct ReplayArgs {
     #[arg(long, value_name = "TIME")]
     from: String,
     /// Latest store time [default: the end of the archive when the replay begins]
-    #[arg(long = "to", alias = "until", value_name = "TIME")]
+    #[arg(long = "to", visible_alias = "until", value_name = "TIME")]
     until: Option<String>,
     /// Count the messages without contacting the cluster
     #[arg(long)]

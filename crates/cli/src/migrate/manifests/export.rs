@@ -26,7 +26,7 @@ pub(crate) struct ExportArgs {
     #[arg(
         short = 'g',
         long = "consumer-group",
-        alias = "group",
+        visible_alias = "group",
         value_name = "GROUP"
     )]
     groups: Vec<GroupName>,

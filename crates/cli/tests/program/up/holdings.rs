@@ -64,8 +64,8 @@ fn a_smaller_manifest_keeps_unread_queues_readable_and_names_what_a_removed_grou
         serde_json::from_slice(&run(&line.split(' ').collect::<Vec<_>>()).stdout).unwrap()
     };
     let (report, up) = start(2, 4);
-    admin(&report, "send t a --queue 3 --broker broker-0");
-    admin(&report, "send t b --queue 0 --broker broker-1");
+    admin(&report, "send t a --queue 3 --broker-group broker-0");
+    admin(&report, "send t b --queue 0 --broker-group broker-1");
     assert!(up.terminate().success());
     let (report, mut up) = start(1, 2);
     let route = &admin(&report, "topic route t")["brokers"][0];

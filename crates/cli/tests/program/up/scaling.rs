@@ -121,7 +121,7 @@ fn up_changes_a_fixed_list_only_when_the_topic_is_edited() {
     await_list(&cluster, &json!({"broker-1": 4}));
     let cluster = restart(cluster, 2, "keepOrder: false");
     cluster.assert_refused("topic scale t", "does not keep its order");
-    cluster.admin("send t hello --broker broker-0 --queue 7");
+    cluster.admin("send t hello --broker-group broker-0 --queue 7");
     let cluster = restart(
         cluster,
         2,

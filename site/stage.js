@@ -92,7 +92,7 @@ for (const original of FILES.filter((file) => isInManual(file) && file === origi
 }
 // A set's iterator also visits what these pages add to it.
 for (const path of linked) {
-  const isSearched = path === 'CHANGELOG.md';
+  const isSearched = path.startsWith('CHANGELOG');
   for (const language of /** @type {Language[]} */ (['en', 'zh'])) {
     const text = path.endsWith('.md') ? markdown(path, language) : listing(path);
     writeFileSync(place(pageOf(path, language)), `---\nsearch: ${isSearched}\n---\n${text}`);

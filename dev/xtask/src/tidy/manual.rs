@@ -1,4 +1,4 @@
-//! The size of the manual's main path, and which pages may speak of earlier releases.
+//! The size of the manual's main path and of the changelog, and which pages may speak of earlier releases.
 //!
 //! **Invariant:** the index says which section a page is in. The main path is the README and every section before
 //! Internals.
@@ -13,6 +13,12 @@ const WORDS_MAX: usize = 60_000;
 const TABLE_PERCENT_MAX: usize = 15;
 /// The pages of the manual that are about particular releases.
 const HISTORY: [&str; 2] = ["upgrading.md", "reference/versions.md"];
+const CHANGELOG: &str = "CHANGELOG.md";
+const OLDER_CHANGES: &str = "CHANGELOG-older.md";
+/// The first heading of each version in the changelog.
+const STEPS: &str = "What you must do";
+/// A version takes fewer words than this, besides its steps.
+const CHANGES_WORDS_LIMIT: usize = 1_000;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Words {
@@ -90,7 +96,35 @@ pub(super) fn check(texts: &BTreeMap<PathBuf, String>, version: &str) -> Vec<Fin
             }
         }
     }
+    let changelog = texts.get(Path::new(CHANGELOG)).map_or("", String::as_str);
+    let sections = changelog.split("\n## ").skip(1);
+    let problems = sections.filter_map(|section| changelog_problem(section, version));
+    findings.extend(problems.map(|it| Finding::new(Path::new(CHANGELOG), 0, it)));
     findings
+}
+
+/// `section` is one version of the changelog, beginning with its number.
+fn changelog_problem(section: &str, version: &str) -> Option<String> {
+    let mut parts = section.split("\n### ");
+    let title = parts.next().unwrap_or_default().trim();
+    let number = title.lines().next().unwrap_or_default();
+    if earlier_release(number, version).is_some() {
+        return Some(format!(
+            "has the older version {number}: move it to {OLDER_CHANGES}"
+        ));
+    }
+    let first_heading = parts.next().and_then(|it| it.lines().next());
+    if title != number || first_heading != Some(STEPS) {
+        return Some(format!("begin {number} with the heading `### {STEPS}`"));
+    }
+    let mut words = Words::default();
+    parts.for_each(|part| words.add(part));
+    (words.all >= CHANGES_WORDS_LIMIT).then(|| {
+        format!(
+            "{number} has {} words besides its steps: shorten it to under {CHANGES_WORDS_LIMIT}",
+            words.all
+        )
+    })
 }
 
 fn is_about_today(path: &Path) -> bool {
@@ -140,5 +174,27 @@ mod tests {
         let others = "0.5.0 listens on 0.0.0.0 and 10.1.0.0, beside Java 5.4.0";
         let pages = [("b.md", others), ("upgrading.md", "From 0.4.0")];
         assert_eq!(problems(&pages), [""; 0]);
+    }
+
+    #[test]
+    fn a_version_in_the_changelog_is_current_begins_with_its_steps_and_is_otherwise_short() {
+        let problems = |section: &str| {
+            let texts = [(CHANGELOG.into(), format!("# Changelog\n\n## {section}"))];
+            let found = check(&texts.into(), "0.5.0").into_iter();
+            found.map(|it| it.problem).collect::<Vec<_>>()
+        };
+        let long = "word ".repeat(CHANGES_WORDS_LIMIT);
+        let steps = format!("### {STEPS}\n\n#### Flags\n\n{long}\n");
+        let good = format!("0.5.0\n\n{steps}\n### New\n\nOne.\n");
+        assert_eq!(problems(&good), [""; 0]);
+        for (section, said) in [
+            (format!("{good}{long}"), "shorten it"),
+            (format!("0.5.0\n\n### New\n\n{steps}"), "begin 0.5.0"),
+            (format!("0.5.0\n\nA summary.\n\n{steps}"), "begin 0.5.0"),
+            (format!("{good}\n## 0.4.0\n\n{steps}"), OLDER_CHANGES),
+        ] {
+            let found = problems(&section);
+            assert!(found.len() == 1 && found[0].contains(said), "{found:?}");
+        }
     }
 }

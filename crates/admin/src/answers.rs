@@ -194,19 +194,31 @@ pub(crate) fn in_parallel<'a, I: Send + 'a, T: Send + 'a, W: Future<Output = T> 
     work: impl Fn(I) -> W + Send + 'a,
 ) -> BoxFuture<'a, Vec<T>> {
     Box::pin(async move {
-        let (mut running, mut done) = (FuturesUnordered::new(), Vec::new());
-        for (index, item) in items.into_iter().enumerate() {
-            if running.len() == IN_FLIGHT_MAX {
-                done.extend(running.next().await);
-            }
-            running.push(work(item).map(move |result| (index, result)));
-        }
-        while let Some(result) = running.next().await {
-            done.push(result);
-        }
-        done.sort_by_key(|(index, _)| *index);
-        done.into_iter().map(|(_, result)| result).collect()
+        let mut results: Vec<Option<T>> = items.iter().map(|_| None).collect();
+        let mut jobs = items.into_iter().zip(&mut results);
+        let mut next_job = move || {
+            let (item, result) = jobs.next()?;
+            Some(work(item).map(|value| *result = Some(value)).boxed())
+        };
+        run_bounded(&mut next_job).await;
+        drop(next_job);
+        results.into_iter().flatten().collect()
     })
+}
+
+/// It is not generic, so that its code is compiled once and not for each of a hundred callers.
+async fn run_bounded<'a>(next_job: &mut (dyn FnMut() -> Option<BoxFuture<'a, ()>> + Send)) {
+    let mut running = FuturesUnordered::new();
+    loop {
+        while running.len() < IN_FLIGHT_MAX
+            && let Some(job) = next_job()
+        {
+            running.push(job);
+        }
+        if running.next().await.is_none() {
+            return;
+        }
+    }
 }
 
 #[cfg(test)]

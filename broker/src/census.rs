@@ -21,7 +21,7 @@ use crate::{
     metadata::{Changes, TakeOverError, UNKNOWN_READERS},
     metrics::{Page, counter, gauge},
     shared::{
-        Capability, ReplicatedTable, Scheduler, Shared, Subsystem,
+        ReplicatedTable, Scheduler, Shared, Subsystem,
         ledger::{self, Kept, Owners, SETTING_BYTES, Visit},
     },
 };
@@ -52,12 +52,6 @@ impl Census {
             path,
             saved_rows: AtomicUsize::new(0),
             scheduler: Scheduler::default(),
-        }
-    }
-
-    fn log(&self, owners: &Owners, out: &Changes) {
-        if !owners.is_empty() && self.shared.role.require(Capability::SafeChanges).is_ok() {
-            out.push(FILE, line(owners));
         }
     }
 
@@ -194,6 +188,12 @@ impl Subsystem for Census {
     }
 }
 
+fn log(owners: &Owners, out: &Changes) {
+    if !owners.is_empty() {
+        out.push(FILE, line(owners));
+    }
+}
+
 fn line(owners: &Owners) -> Vec<u8> {
     (serde_json::to_string(owners).unwrap_or_default() + "\n").into_bytes()
 }
@@ -208,7 +208,7 @@ impl ReplicatedTable for Census {
         let news: Owners = books
             .flat_map(|it| std::mem::take(&mut it.lock().unsent))
             .collect();
-        self.log(&news, out);
+        log(&news, out);
     }
 
     fn apply(&self, change: &[u8], _at: CommitLogOffset) -> Result<(), TakeOverError> {
@@ -219,7 +219,7 @@ impl ReplicatedTable for Census {
 
     fn snapshot(&self, out: &Changes) {
         for page in self.shared.access.ledger.owners() {
-            self.log(&page, out);
+            log(&page, out);
         }
     }
 }

@@ -146,10 +146,12 @@ impl NewGroup {
         let groups: Vec<_> = groups.filter(|it| is_default(&it.group_name)).collect();
         for group in &groups {
             if Binding::of(&group.attributes).is_some() {
-                shared.role.require(Capability::LightQueues)?;
+                shared.role.require(Capability::Native, "lite topics")?;
             }
             if group.mode().is_some() {
-                shared.role.require(Capability::GroupModes)?;
+                shared
+                    .role
+                    .require(Capability::Native, "a consumer group's mode")?;
             }
         }
         let count = groups.len();

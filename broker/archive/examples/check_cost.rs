@@ -149,7 +149,6 @@ fn retention(days: Option<i64>) -> Retention {
             .map(|days| ("t".into(), days * DAY))
             .into_iter()
             .collect(),
-        may_compact: true,
         sizes: Sizes {
             segment_bytes: HOUR_BYTES as usize,
             ..Sizes::default()

@@ -90,11 +90,13 @@ fn prepare(shared: &Shared, config: &mut SubscriptionGroupConfig) -> Result<(), 
             GroupProblem::Value { .. } => Failure::parameter(problem.to_string()),
         })?;
     if is_lite(config) && !current.as_deref().is_some_and(is_lite) {
-        shared.role.require(Capability::LightQueues)?;
+        shared.role.require(Capability::Native, "lite topics")?;
     }
-    // An older member would ignore the mode after a failover.
+    // A Java member would ignore the mode after a failover.
     if config.mode().is_some() && config.mode() != current.and_then(|it| it.mode()) {
-        shared.role.require(Capability::GroupModes)?;
+        shared
+            .role
+            .require(Capability::Native, "a consumer group's mode")?;
     }
     Ok(())
 }

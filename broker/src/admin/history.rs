@@ -45,7 +45,9 @@ pub(crate) fn mark_dismissed(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
         MarkDismissed::from_json(call.body_of("ranges of dead letters")?).map_err(|error| {
             Failure::parameter(format!("cannot read the ranges of dead letters: {error}"))
         })?;
-    shared.role.require(Capability::DismissedLetters)?;
+    shared
+        .role
+        .require(Capability::Native, "the dismissal of dead letters")?;
     // A mark beyond the end would hide letters that have yet to arrive.
     for range in &wanted.letters {
         require_letter(&shared.store, group, range.queue, range.start)?;

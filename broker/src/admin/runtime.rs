@@ -79,9 +79,8 @@ pub(crate) fn info(features: &Arc<Features>, _call: &Call<'_>) -> Answer {
     for (topic, count) in super::holdings::hidden(features) {
         table.put(&format!("{HIDDEN_MESSAGES_PREFIX}{topic}"), count);
     }
-    let capabilities = Capability::of(&features.shared.settings.get());
-    let names: Vec<_> = capabilities.into_iter().map(Capability::name).collect();
-    table.put(Capability::KEY, names.join(","));
+    let capabilities = Capability::list_of(&features.shared.settings.get());
+    table.put(Capability::KEY, capabilities);
     table.put("sealed", features.shared.role.is_sealed());
     table.put("storedStateBytes", features.shared.access.stored_bytes());
     table.put(

@@ -206,7 +206,7 @@ fn merged(shared: &Shared, asked: TopicConfig, attributes: &str) -> Result<Topic
     if lite::is_parent(&merged.attributes)
         && !current.is_some_and(|it| lite::is_parent(&it.attributes))
     {
-        shared.role.require(Capability::LightQueues)?;
+        shared.role.require(Capability::Native, "lite topics")?;
     }
     crate::order::requests::check_settings(shared, &merged)?;
     Ok(merged)
@@ -226,7 +226,7 @@ pub(crate) fn delete(shared: &Arc<Shared>, call: &Call<'_>) -> Answer {
 fn delete_light_queue(shared: &Shared, name: &str) -> Result<(), Failure> {
     let (term, queue) = (shared.role.term(), shared.store.light_queue(name));
     if let Some(queue) = &queue {
-        shared.role.require(Capability::LightQueues)?;
+        shared.role.require(Capability::Native, "light queues")?;
         let mut is_deleted = false;
         let deleted = shared
             .store

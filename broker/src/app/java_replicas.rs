@@ -1,7 +1,7 @@
 //! Letting Java replicas copy the topics and groups of a master that is about to stop. They do not read them from the
 //! log, so a successor would lack the youngest ones, and with them their messages.
 //!
-//! **Invariant:** the master serves as usual meanwhile, and a group of current releases makes no request.
+//! **Invariant:** the master serves as usual meanwhile, and a group without Java members makes no request.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use rmq_protocol::{
 use rmq_types::system;
 use tokio::time::{sleep, timeout};
 
-use crate::shared::{Capability, Peers, RoleState, Shared};
+use crate::shared::{Peers, RoleState, Shared};
 
 /// A Java replica copies the tables every twelve seconds.
 const COPY_MAX: Duration = Duration::from_secs(15);
@@ -20,8 +20,7 @@ const COMPARE_EVERY: Duration = Duration::from_millis(100);
 
 /// Waits until every replica that could be elected has the tables. A stopping broker no longer serves them.
 pub(super) async fn await_tables(shared: &Shared) {
-    // No Java broker has this capability.
-    if shared.role.require(Capability::Retention).is_ok() {
+    if !shared.role.has_java_member() {
         return;
     }
     let copied = async {

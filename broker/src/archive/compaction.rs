@@ -16,7 +16,7 @@ use rmq_types::{Backoff, Pacer};
 use super::{
     Archive, memory::retained_topics, takeover::Takeover, tenure::Tenure, watched::Watched,
 };
-use crate::shared::{Capability, Shared, retention};
+use crate::shared::retention;
 
 const RETRY: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 
@@ -37,7 +37,6 @@ struct Basis {
     default_millis: i64,
     log_millis: i64,
     volume_start: u64,
-    may_compact: bool,
     has_origin: bool,
 }
 
@@ -52,17 +51,6 @@ pub(super) struct Compaction<'a> {
     pacer: Pacer,
     retry: Backoff,
     retry_at: Instant,
-}
-
-/// Whether every member could continue a compacted archive. Unlike most features this cannot be taken back, so a
-/// member that has not responded counts as too old.
-fn may_compact(shared: &Shared) -> bool {
-    shared.role.member().is_none_or(|replication| {
-        // The list is read only once it is known, because it may arrive at any moment.
-        let others = || replication.other_addresses();
-        shared.knows_all_members()
-            && (shared.role.capabilities()).is_confirmed(Capability::Retention, &others())
-    })
 }
 
 impl<'a> Compaction<'a> {
@@ -96,7 +84,6 @@ impl<'a> Compaction<'a> {
             default_millis: settings.archive_retention_millis.get(),
             log_millis: retention::log_millis(&settings),
             volume_start: shared.store.min_offset().get(),
-            may_compact: may_compact(shared),
             has_origin: origin.is_some(),
         };
         if self.basis.replace(basis) == Some(basis) {
@@ -105,7 +92,6 @@ impl<'a> Compaction<'a> {
         writer.note_retention(Retention {
             topics: retained_topics(&shared.tables, &settings),
             volume_start: basis.volume_start,
-            may_compact: basis.may_compact,
             origin,
             sizes: Sizes::default(),
         });

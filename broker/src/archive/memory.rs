@@ -32,7 +32,7 @@ pub(super) struct Address {
     credentials_folder: Option<PathBuf>,
 }
 
-/// A part of the archive's replicated table. Earlier releases ignore it.
+/// A part of the archive's replicated table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Memory {
@@ -171,7 +171,7 @@ impl Memory {
         } else {
             self.is_given_up |= match &self.store {
                 Some(store) => settings.gives_up(&store.url),
-                // An earlier release did not record the URL.
+                // A folder of format 3 does not have the URL.
                 None => !settings.archive_give_up.is_empty(),
             };
         }
@@ -183,7 +183,7 @@ impl Memory {
             return true;
         };
         let is_theirs = |it: &Address| it.is(&theirs.url, &theirs.endpoint);
-        // A master that was upgraded during a move may not have heard of it.
+        // A master whose folder did not record the former archive has not heard of the move.
         if is_theirs(own) && master.found_at >= self.found_at {
             self.former.clone_from(&master.former);
             self.moved_from.clone_from(&master.moved_from);

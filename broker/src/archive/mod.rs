@@ -178,7 +178,7 @@ impl Subsystem for Archive {
         self.table.save().and(self.branches.save())
     }
 
-    /// A member that was upgraded has skipped what the group remembers.
+    /// A member without the archive has skipped what the group remembers.
     fn members_changed(&self) {
         if !self.table.memory().former.is_empty() {
             self.table.announce();

@@ -64,12 +64,7 @@ impl Archive {
         if self.table.get().is_sealed {
             return Ok(());
         }
-        shared.role.require(Capability::Archive).map_err(|failure| Failure {
-            remark: "a member of this broker group would ignore a seal, because it is a Java broker, runs an \
-                     older release or has no archiveUrl; finish the rollout first"
-                .to_owned(),
-            ..failure
-        })?;
+        shared.role.require(Capability::Archive, "a seal")?;
         shared
             .role
             .gate()

@@ -57,7 +57,7 @@ struct Stored {
     ended: EndedRetentions,
 }
 
-/// What a replica gets when it asks for the whole table. Earlier releases send and read only the status.
+/// What a replica gets when it asks for the whole table.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Whole {
     #[serde(flatten)]

@@ -17,7 +17,7 @@ use super::{
     upload::UploadError,
     watched::Watched,
 };
-use crate::shared::{Capability, Shared};
+use crate::shared::Shared;
 
 /// After a failed search for history that the folder does not know of.
 const SEARCH_RETRY: Duration = Duration::from_mins(10);
@@ -200,14 +200,6 @@ impl<'a> Takeover<'a> {
         let former = table.memory().former.into_iter().next();
         let name = former.map_or(origin.place.incarnation, |it| it.url);
         let is_restore = table.origin().is_some();
-        // An older successor can end a copy early: it drops `copiedTo`, and takes any `restoreUrl` for the origin.
-        if !is_restore
-            && !self.is_claimed
-            && let Err(failure) = shared.role.require(Capability::SafeChanges)
-        {
-            let message = format!("cannot copy from {name} yet: {}", failure.remark);
-            return Err(("OlderMember", message));
-        }
         let accepts_loss = settings.gives_up(&name) || (is_restore && settings.restore_accept_gaps);
         writer.accept_damage(accepts_loss || settings.skip_damaged_records);
         self.is_claimed |= settings.gives_up(&name);

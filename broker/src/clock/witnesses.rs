@@ -1,6 +1,6 @@
 //! Reading the clocks of the controllers and the other members.
 //!
-//! **Invariant:** it uses requests that Java and every release serve. A server that reports no time has no vote.
+//! **Invariant:** it uses requests that Java serves too. A server that reports no time has no vote.
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 

@@ -1,7 +1,7 @@
 //! The delay levels' part in the hold on the log, and their way out of a file that the volume needs.
 //!
 //! A copy at the end of the level's queue would start its delay again, behind younger messages. So the messages in
-//! such a file become timers with the same due time, which Java and earlier releases deliver too. A file that has
+//! such a file become timers with the same due time, which Java delivers too. A file that has
 //! merely expired stays until its messages are due.
 //!
 //! **Invariant:** a level delivers nothing while messages that have left it as timers are due before it, unless the

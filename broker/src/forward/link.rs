@@ -99,7 +99,7 @@ impl Link {
             client_address: client.peer_addr().to_string().into(),
         });
         match conn.call(signed(introduction), OPEN_STEP_MAX).await?.code {
-            // Java brokers and older releases serve the link like any client, and never forward.
+            // Java brokers serve the link like any client, and never forward.
             response_code::SUCCESS | response_code::REQUEST_CODE_NOT_SUPPORTED => {}
             code => return Err(OpenError::Refused(code)),
         }
@@ -171,7 +171,7 @@ struct Callbacks {
 }
 
 impl Callbacks {
-    /// A master of an older release does not check a user that this broker has only named.
+    /// A Java master does not check a user that this broker has only named.
     fn may_pass(&self, request: &Request<'_>) -> bool {
         let topic = request.header.ext.get("topic").unwrap_or_default();
         request.header.code != request_code::CHECK_TRANSACTION_STATE

@@ -69,7 +69,7 @@ async fn ask(shared: &Shared, peers: &mut Vec<String>, base: CommitLogOffset) ->
     let header = FetchLogRange {
         cluster_name: shared.identity.cluster.as_str().into(),
         broker_name: shared.identity.name.as_str().into(),
-        // No log has this epoch, so an earlier release refuses without reading anything.
+        // An age does not depend on the epoch.
         epoch: -1,
         start: base.get() as i64,
         end: base.get() as i64,

@@ -1,6 +1,6 @@
 //! What the other members hold of the log, and how full their volumes are.
 //!
-//! **Invariant:** asks only for the runtime info and the settings, which Java and every release give.
+//! **Invariant:** asks only for the runtime info and the settings, which Java gives too.
 
 use std::{sync::Arc, time::Duration};
 

@@ -24,7 +24,7 @@ use crate::shared::{Replication, Shared, role::Signal};
 
 /// In a request for a range: a peer of this history is to give unconfirmed records too.
 pub(super) const HISTORY_FIELD: &str = "rmqHistory";
-/// In a request for a range: the history of the requester's log. Earlier releases ignore the field.
+/// In a request for a range: the history of the requester's log.
 pub(super) const OWN_HISTORY_FIELD: &str = "rmqOwnHistory";
 pub(super) const ASK_MAX: Duration = Duration::from_secs(5);
 /// Between two rounds while readers may be waiting.

@@ -282,7 +282,9 @@ async fn compare_with_master(
             // Damage is reported by the member that has it.
             Likeness::Same | Likeness::Unknown => {}
             Likeness::Unsupported => {
-                return Err(format!("the master {master} is too old to compare logs"));
+                return Err(format!(
+                    "the master {master} cannot compare logs; it may be a Java broker"
+                ));
             }
             Likeness::Different => {
                 let first = compare::first_difference(shared, &master, piece).await;

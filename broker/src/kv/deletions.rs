@@ -33,8 +33,8 @@ use crate::{
     files::{LoadError, PersistError, read_json, write_json},
     metadata::{ConfigTable, Row},
     shared::{
-        Answer, Call, Capability, Failure, OptionalTable, Promotion, Shared, Subsystem, Tally,
-        change_log, elsewhere::volume_reaches_back_to, success,
+        Answer, Call, Failure, OptionalTable, Promotion, Shared, Subsystem, Tally, change_log,
+        elsewhere::volume_reaches_back_to, success,
     },
 };
 
@@ -253,13 +253,13 @@ impl Deletions {
         super::store(&self.shared, &self.table, merged(self.table.rows(), news))
     }
 
-    /// An older master deletes without a record, so another group's record would delete the name's next use here.
+    /// A Java master deletes without a record, so another group's record would delete the name's next use here.
     /// A folder therefore joins again when the last such member is gone.
     fn join(&self) -> Result<(), PersistError> {
         let (shared, has_joined) = (&self.shared, *self.joined_at.lock() != NEVER);
-        let at = match (has_joined, shared.role.require(Capability::SafeChanges)) {
-            (true, Err(_)) => NEVER,
-            (false, Ok(())) if !shared.role.is_migrating() && !Server::all(shared).is_empty() => {
+        let at = match (has_joined, shared.role.has_java_member()) {
+            (true, true) => NEVER,
+            (false, false) if !shared.role.is_migrating() && !Server::all(shared).is_empty() => {
                 shared.now().millis()
             }
             _ => return Ok(()),

@@ -17,7 +17,7 @@ use rmq_store::LightQueue;
 use rmq_types::{Timestamp, light};
 
 use super::{Lite, upkeep};
-use crate::shared::{Capability, Shared};
+use crate::shared::Shared;
 
 /// The most lite topics in one deletion. Pops pause during a deletion, so it must be short.
 const DELETIONS_MAX: usize = 256;
@@ -57,7 +57,7 @@ pub(super) fn sweep(lite: &Lite) {
     if shared.store.light_queue_count() == 0
         || shared.steady().since(since) < shared.settings.get().min_lite_ttl.get()
         || shared.role.check_tables_complete().is_err()
-        || shared.role.require(Capability::LightQueues).is_err()
+        || shared.role.has_java_member()
     {
         return;
     }

@@ -115,7 +115,7 @@ pub(super) fn dead_letters(shared: &Shared, group: &str) {
 /// Withdraws what the group can read after all, and removes what is old or describes something that was deleted.
 fn review(shared: &Shared, queue: GroupQueue<'_>, losses: &QueueLosses) {
     let recorder = shared.losses();
-    // A master of an earlier version deletes topics and groups without their records.
+    // A Java master deletes topics and groups without their records.
     let is_deleted = queue.group != ANY_GROUP
         && !(shared.tables.groups().contains(queue.group)
             && (is_light(queue.topic) || shared.tables.topics().contains(queue.topic)));

@@ -500,7 +500,7 @@ impl OffsetTable {
 
     /// Takes over what [`OffsetTable::queue_changes`] queued on a master.
     pub(crate) fn follow(&self, mut news: ConsumerOffsets) {
-        // A master of an earlier release may have an ordinary topic with the name of a light queue.
+        // Stored changes may be about an ordinary topic with the name of a light queue.
         self.move_light(&mut news.offset_table, false);
         self.move_light(&mut news.reset_offset_table, true);
         let mut state = self.lock();

@@ -608,7 +608,7 @@ fn bytes_of<K: Kind>(value: &K::Value) -> usize {
 }
 
 fn apply<K: Kind>(state: &mut State<K::Value, K::Extra>, entry: Entry<K::Value, K::Extra>) {
-    // Removals come first: the record of a deleted user is both removed and put.
+    // Removals come first: stored changes may both remove a deleted user and put its record.
     for name in entry.remove {
         state.sorted.remove(name.as_str());
         let old = state.map.remove(name.as_str());

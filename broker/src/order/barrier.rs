@@ -12,7 +12,7 @@ use rmq_protocol::order::{
 
 /// How long a closed list waits for lite consumers and transactions before it opens again.
 pub(super) const CLOSED_WAIT_MILLIS: i64 = 300;
-/// The blocker that stands for open transactions. It is reported with the lite topics, for which every release waits.
+/// The blocker that stands for open transactions. It is reported with the lite topics.
 pub(super) const TRANSACTIONS: &str = "%TRANSACTIONS%";
 
 pub(super) fn leader(plan: &OrderPlan) -> Option<&str> {

@@ -46,7 +46,7 @@ impl Orders {
             return Ok(false);
         }
         shared.role.check_leads()?;
-        shared.role.require(Capability::KeepOrder)?;
+        shared.role.require(Capability::Native, "keepOrder")?;
         let mut ends = Vec::new();
         if barrier::crosses(&own.plan, &plan) && shared.tables.topics().contains(topic) {
             shared.edit_order(topic, |it| it.is_held = true)?;
@@ -149,7 +149,7 @@ impl Orders {
         let (shared, term) = (&self.shared, self.shared.role.term());
         shared.role.check_leads()?;
         shared.role.check_tables_complete()?;
-        shared.role.require(Capability::KeepOrder)?;
+        shared.role.require(Capability::Native, "keepOrder")?;
         let Some(config) = shared.tables.topics().get(topic) else {
             return Ok(OrderReport::default());
         };

@@ -83,11 +83,8 @@ struct Memory {
 }
 
 impl Memory {
-    /// A master of an earlier release does not say when a group waits, so its leader cannot rest.
-    fn is_awaited(&self, leads: bool) -> bool {
-        let is_earlier = |it: &OrderReport| it.order.is_some() && it.newcomers.is_none();
+    fn is_awaited(&self) -> bool {
         self.awaited_until > Some(Instant::now())
-            || (leads && self.reports.values().any(is_earlier))
     }
 
     fn note(&mut self, survey: &Survey) {
@@ -243,7 +240,7 @@ impl Orders {
             .retain(|topic, _| all.contains_key(topic));
         for (topic, order) in all {
             let memory = memories.entry(topic.clone()).or_default();
-            let pace = barrier::pace(&order, name, memory.is_awaited(self.leads(&order.plan)));
+            let pace = barrier::pace(&order, name, memory.is_awaited());
             let KeptOrder { plan, is_held, .. } = order;
             let is_known = plan.list.version > 0 && memory.confirmed.as_ref() == Some(&plan);
             match pace {
@@ -300,7 +297,7 @@ fn read_report(response: Option<Command>) -> Result<OrderReport, String> {
                 .map_err(|error| format!("sent a malformed report: {error}"));
         }
         response_code::REQUEST_CODE_NOT_SUPPORTED => {
-            "runs a release without keepOrder; finish the upgrade".into()
+            "has a Java master, which does not support keepOrder; replace it first".into()
         }
         response_code::NO_PERMISSION => {
             "refuses other brokers; set peerTlsMode or innerClientAuthenticationCredentials".into()

@@ -112,7 +112,7 @@ pub(crate) fn check_settings(shared: &Shared, topic: &TopicConfig) -> Result<(),
     }
     let current = shared.tables.topics().get(name).unwrap_or_default();
     let Some(order) = (current.kept_order.as_ref()).filter(|it| it.plan.list.version > 0) else {
-        return shared.role.require(Capability::KeepOrder);
+        return shared.role.require(Capability::Native, "keepOrder");
     };
     let wanted = (order.plan.wanted.as_ref()).and_then(|it| it.get(shared.identity.name.as_str()));
     let write = current.write_queue_nums;

@@ -247,7 +247,7 @@ fn a_group_passes_a_silent_broker_group_only_if_that_will_give_it_no_old_message
 }
 
 #[test]
-fn a_leader_rests_once_all_groups_are_cleared_unless_a_master_runs_an_earlier_release() {
+fn a_leader_rests_once_all_groups_are_cleared() {
     let mut world = World::new();
     world.send(0, 0);
     world.wish([1, 0, 0]);
@@ -255,17 +255,16 @@ fn a_leader_rests_once_all_groups_are_cleared_unless_a_master_runs_an_earlier_re
         awaited_until: Some(Instant::now() + Duration::from_hours(1)),
         ..Memory::default()
     };
-    for (reader, is_earlier, is_awaited) in [(0, false, true), (1, true, true), (1, false, false)] {
+    for (reader, is_awaited) in [(0, true), (1, false)] {
         world.settle(reader);
         let plan = world.members[0].order.plan.clone();
-        let mut report = world.members[0].sync(&plan);
-        report.newcomers = (!is_earlier).then(Newcomers::default);
+        let report = world.members[0].sync(&plan);
         memory.note(&Survey {
             plan,
             reports: [("a".to_owned(), report)].into(),
             silent: Vec::new(),
         });
-        assert_eq!(memory.is_awaited(true), is_awaited);
+        assert_eq!(memory.is_awaited(), is_awaited);
     }
 }
 

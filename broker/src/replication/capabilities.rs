@@ -1,7 +1,7 @@
-//! Asking the other members what their releases can do.
+//! Asking the other members what they can do.
 //!
 //! **Invariant:** replicas ask too, so a new master knows from its first request on. A master asks again whenever
-//! a replica connects, which every member does after a change of its release.
+//! a replica connects, which every member does after a restart.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,7 +34,7 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
         missing.retain(|address, _| members.contains(address));
         reported.retain(|address| members.contains(address));
         trusted.retain(|address| round > 0 && members.contains(address));
-        publish(&shared, &missing, &reported);
+        publish(&shared, &missing);
         // All at once, so that a member that does not respond delays no other.
         let mut asked = JoinSet::new();
         for address in members.into_iter().filter(|it| !trusted.contains(it)) {
@@ -51,7 +51,7 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
                     if is_member || !reported.contains(&address) {
                         missing.insert(address, lacks);
                     }
-                    publish(&shared, &missing, &reported);
+                    publish(&shared, &missing);
                 }
             }
             rmq_net::next_tick(PAUSE).await;
@@ -66,16 +66,11 @@ pub(super) async fn run(shared: Arc<Shared>, replication: Arc<Replication>) {
     }
 }
 
-fn publish(
-    shared: &Shared,
-    missing: &BTreeMap<String, Vec<Capability>>,
-    reported: &BTreeSet<String>,
-) {
+fn publish(shared: &Shared, missing: &BTreeMap<String, Vec<Capability>>) {
     let all = missing.values().flatten().copied();
     if shared.role.capabilities().set_missing(all) {
         shared.each_subsystem(|it| it.members_changed());
     }
-    shared.role.capabilities().set_reported(reported);
 }
 
 /// What the broker at `address` lacks, and whether it may be a member of this group.
@@ -83,8 +78,8 @@ async fn ask(shared: Arc<Shared>, address: String) -> Option<(String, Vec<Capabi
     let request = Command::request(request_code::GET_BROKER_RUNTIME_INFO);
     let response = shared.peers.call(&address, request, RESPONSE_MAX).await;
     let runtime = KvTable::from_json(&response.ok()?.body).ok()?;
-    let (mut missing, wanted) = (missing_in(&runtime), Capability::of(&shared.settings.get()));
-    missing.retain(|one| wanted.contains(one));
+    let theirs = runtime.table.get(Capability::KEY).map(String::as_str);
+    let missing = Capability::missing_in(theirs, &Capability::list_of(&shared.settings.get()));
     let member = shared.role.member()?;
     let history = member.history();
     Some((address, missing, !is_stranger(&runtime, history)))
@@ -98,44 +93,9 @@ fn is_stranger(runtime: &KvTable, history: Option<HistoryId>) -> bool {
         || (table.contains_key(Capability::KEY) && !table.contains_key("replicationRole"))
 }
 
-fn missing_in(runtime: &KvTable) -> Vec<Capability> {
-    let listed = match runtime.table.get(Capability::KEY) {
-        Some(listed) => listed,
-        None if runtime.table.contains_key("replicationRole") => "",
-        // A Java broker reports neither key. It keeps users of its own.
-        None => "timers,transactions,users",
-    };
-    // The first builds of this release have that capability and do not list it.
-    let is_first = runtime.table.get("rmqVersion").map(String::as_str) == Some("0.3.0");
-    Capability::ALL
-        .into_iter()
-        .filter(|one| !(is_first && *one == Capability::SafeChanges))
-        .filter(|one| !listed.split(',').any(|name| name == one.name()))
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shared::Capabilities;
-
-    #[test]
-    fn a_release_that_makes_changes_safely_need_not_say_so() {
-        for (version, listed, lacks) in [
-            ("0.2.0", "", true),
-            ("0.3.0", "", false),
-            ("0.4.0", "safeChanges", false),
-        ] {
-            let rows = [("rmqVersion", version), ("capabilities", listed)];
-            let table = rows.map(|(key, it)| (key.to_owned(), it.to_owned())).into();
-            let missing = missing_in(&KvTable { table });
-            assert_eq!(
-                missing.contains(&Capability::SafeChanges),
-                lacks,
-                "{version}"
-            );
-        }
-    }
 
     #[test]
     fn only_a_broker_that_is_known_to_be_of_no_group_or_of_another_is_a_stranger() {
@@ -156,25 +116,6 @@ mod tests {
                 is_stranger(&runtime, Some(HistoryId(7))),
                 expected,
                 "{rows:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn an_older_member_blocks_a_feature_and_a_java_member_does_not() {
-        let capabilities = Capabilities::default();
-        for (key, value, allowed) in [
-            ("replicationRole", "replica", false),
-            ("brokerVersion", "479", true),
-            ("capabilities", "timers", false),
-            ("capabilities", "later,transactions", true),
-        ] {
-            let table = BTreeMap::from([(key.to_owned(), value.to_owned())]);
-            capabilities.set_missing(missing_in(&KvTable { table }).into_iter());
-            assert_eq!(
-                capabilities.require(Capability::Transactions).is_ok(),
-                allowed,
-                "{key}={value}"
             );
         }
     }

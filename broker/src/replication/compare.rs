@@ -17,7 +17,7 @@ use tokio::{task::spawn_blocking, time::sleep};
 use crate::shared::{Answer, Failure, Shared, success};
 
 /// In [`FETCH_LOG_RANGE`]: a checksum is wanted instead of the records. In the response: that checksum, or
-/// `none`. Earlier releases ignore the field.
+/// `none`.
 pub(crate) const DIGEST_FIELD: &str = "rmqDigest";
 /// The longest range of one checksum.
 pub(crate) const RANGE_BYTES_MAX: u64 = 8 * 1024 * 1024;
@@ -55,7 +55,7 @@ pub(crate) async fn range(
     let header = FetchLogRange {
         cluster_name: shared.identity.cluster.as_str().into(),
         broker_name: shared.identity.name.as_str().into(),
-        // No log has this epoch, so an earlier release refuses without reading anything.
+        // A checksum does not depend on the epoch.
         epoch: -1,
         start: range.start.get() as i64,
         end: range.end.get() as i64,

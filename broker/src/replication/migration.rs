@@ -27,7 +27,7 @@ enum Verdict {
 
 fn judge((own, masters): (Stage, Stage), is_empty: bool, has_served: bool) -> Verdict {
     match (own, masters) {
-        // The master runs an older release, or is a Java broker.
+        // The master is a Java broker.
         (Stage::Promoted, Stage::None) => Verdict::Keep,
         (Stage::Promoted, Stage::Following) if has_served => Verdict::Refuse(
             "this broker holds messages from after the group's promotion, but its master copies the old cluster \

@@ -7,7 +7,7 @@
 //! | `controllers` | heartbeats to the controllers, and joining the group |
 //! | `vouch` | the lease that replicas give while no controller responds |
 //! | `health` | samples of the volume and the timers, by which the controllers judge this member |
-//! | `capabilities` | what the releases of the other members can do |
+//! | `capabilities` | what the other members can do |
 //! | `start` | opening a member, and handing over before a shutdown |
 //! | `membership`, `epoch_file` | the files that name the volume's group, and say where each epoch begins |
 //! | `port`, `transport` | who may connect, and a link's bytes with or without TLS |

@@ -189,7 +189,7 @@ async fn serve(
         Err(End::Refused(end @ LinkRefused::Deleted { .. })) => {
             tracing::error!(%peer, reason = %end,
                 "a replica is too far behind to catch up: it sets its log aside and copies the whole \
-                 log again. If it is Java's or of an older release, empty its store folder");
+                 log again. If it is a Java broker, empty its store folder");
             sleep(REST).await;
         }
         Err(end) => {

@@ -16,7 +16,6 @@ use crate::{
 };
 
 pub(super) const FILE: &str = "restore.json";
-/// Beside the marker, whose form earlier releases must still read.
 const ORIGIN_FILE: &str = "restoreOrigin.json";
 const MISSED_FILE: &str = "restoreMissed.json";
 

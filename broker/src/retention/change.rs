@@ -75,5 +75,5 @@ pub(crate) fn check(
             settings.file_reserved_time.get()
         )));
     }
-    shared.role.require(Capability::Retention)
+    shared.role.require(Capability::Native, "a retention")
 }

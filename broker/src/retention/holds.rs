@@ -158,7 +158,7 @@ impl Holds {
             below: below.get().cast_signed(),
         });
         self.runtime.spawn(async move {
-            // The next round asks again. An older master refuses, and its messages leave when they are due.
+            // The next round asks again. A Java master refuses, and its messages leave when they are due.
             let _ = shared.peers.call(&master, request, REQUEST_TIMEOUT).await;
         });
     }

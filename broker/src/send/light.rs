@@ -60,7 +60,9 @@ impl Dispatch {
                  enableMultiDispatch=true",
             ));
         }
-        shared.role.require(Capability::LightQueues)?;
+        shared
+            .role
+            .require(Capability::Native, "light queues or lite topics")?;
         if settings.enable_lmq_quota {
             self.reserve(&shared.store, settings, &names)?;
         }

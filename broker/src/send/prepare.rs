@@ -31,7 +31,7 @@ use crate::{
     metadata::PERM_WRITE,
     metrics::{Answered, MessageType, Outcome},
     shared::{
-        Call, Capability, Failure, Shared,
+        Call, Failure, Shared,
         ledger::{Charge, ENTRY_BYTES, Kept},
         order, traces,
     },
@@ -526,7 +526,6 @@ impl<'a> Group<'a> {
                 message.queue_id = queue.queue_id;
             }
             Target::Timer(slot) => {
-                self.shared.role.require(Capability::Timers)?;
                 timer::request::push_target(
                     &mut self.texts,
                     slot,

@@ -3,39 +3,39 @@
 //! **Invariant:** a feature is refused while a member's last report lacks it. A member that has never responded
 //! blocks nothing, because an outage of one member must not stop sends.
 
-use std::{
-    collections::BTreeSet,
-    sync::atomic::{AtomicU32, Ordering},
-};
+use std::sync::atomic::{AtomicU32, Ordering};
 
-use rmq_locks::Mutex;
+use itertools::Itertools as _;
 use rmq_protocol::remoting::response_code;
 use tokio::sync::Notify;
 
 use super::Failure;
 use crate::config::Settings;
 
-/// Replicated state that older releases store but do not act on.
+/// Listed only with `archiveUrl`.
+const ARCHIVE: &str = "archive";
+/// What a broker lists. A member of the last release checks each name, and refuses that feature if it is absent.
+const NAMES: [&str; 11] = [
+    "timers",
+    "transactions",
+    "users",
+    ARCHIVE,
+    "retention",
+    "quotas",
+    "lightQueues",
+    "safeChanges",
+    "keepOrder",
+    "groupModes",
+    "dismissedLetters",
+];
+
+/// What another member may lack. A feature that the last release would mishandle adds a variant and a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Capability {
-    Timers,
-    Transactions,
-    Users,
-    /// Reported only with `archiveUrl`, without which a member ignores a seal.
+    /// The member is not a Java broker, so it acts on all the replicated state of the last release.
+    Native,
+    /// The member has an archive, without which it ignores a seal.
     Archive,
-    /// The retention of topics, and the compacted part of an archive.
-    Retention,
-    Quotas,
-    /// Light queues, lite topics and their offsets.
-    LightQueues,
-    /// Records of deletions and owners, copies of history from a former archive, and the mark before a cut-over's fence.
-    SafeChanges,
-    /// The fixed lists of queues, and their barriers.
-    KeepOrder,
-    /// The mode of a whole consumer group.
-    GroupModes,
-    /// The marks of dismissed dead letters.
-    DismissedLetters,
 }
 
 impl Capability {
@@ -43,39 +43,36 @@ impl Capability {
     pub(crate) const KEY: &str = "capabilities";
     /// The key that names the history of a member's log.
     pub(crate) const HISTORY_KEY: &str = "replicationHistory";
-    pub(crate) const ALL: [Self; 11] = [
-        Self::Timers,
-        Self::Transactions,
-        Self::Users,
-        Self::Archive,
-        Self::Retention,
-        Self::Quotas,
-        Self::LightQueues,
-        Self::SafeChanges,
-        Self::KeepOrder,
-        Self::GroupModes,
-        Self::DismissedLetters,
-    ];
+    const ALL: [Self; 2] = [Self::Native, Self::Archive];
 
-    /// Those that a broker with these settings has, and expects of the other members.
-    pub(crate) fn of(settings: &Settings) -> Vec<Self> {
-        let has = |one: &Self| *one != Self::Archive || settings.has_archive();
-        Self::ALL.into_iter().filter(has).collect()
+    /// The value of [`Self::KEY`] for a broker with these settings.
+    pub(crate) fn list_of(settings: &Settings) -> String {
+        let has = |name: &&str| *name != ARCHIVE || settings.has_archive();
+        NAMES.into_iter().filter(has).join(",")
     }
 
-    pub(crate) const fn name(self) -> &'static str {
+    /// Those that are in the list `own` and not in `theirs`. A Java broker has no list.
+    pub(crate) fn missing_in(theirs: Option<&str>, own: &str) -> Vec<Self> {
+        let is_missing = |one: &Self| one.is_in(own) && !theirs.is_some_and(|it| one.is_in(it));
+        Self::ALL.into_iter().filter(is_missing).collect()
+    }
+
+    fn is_in(self, list: &str) -> bool {
         match self {
-            Self::Timers => "timers",
-            Self::Transactions => "transactions",
-            Self::Users => "users",
-            Self::Archive => "archive",
-            Self::Retention => "retention",
-            Self::Quotas => "quotas",
-            Self::LightQueues => "lightQueues",
-            Self::SafeChanges => "safeChanges",
-            Self::KeepOrder => "keepOrder",
-            Self::GroupModes => "groupModes",
-            Self::DismissedLetters => "dismissedLetters",
+            Self::Native => true,
+            Self::Archive => list.split(',').any(|name| name == ARCHIVE),
+        }
+    }
+
+    /// The cause and the remedy for a refusal.
+    const fn obstacle(self) -> &'static str {
+        match self {
+            Self::Native => {
+                "a member of this broker group is a Java broker; replace that member first"
+            }
+            Self::Archive => {
+                "a member of this broker group is a Java broker or has no archiveUrl; finish the rollout first"
+            }
         }
     }
 
@@ -88,9 +85,8 @@ impl Capability {
 #[derive(Debug, Default)]
 pub(crate) struct Capabilities {
     missing: AtomicU32,
-    /// The addresses at which a member of this group has reported.
-    reported: Mutex<BTreeSet<String>>,
-    /// A replica has connected to a master. Either may run another release now, so all members are asked again.
+    /// A replica has connected to a master. Either may have restarted as another broker or with other settings, so
+    /// all members are asked again.
     pub(crate) outdated: Notify,
 }
 
@@ -101,26 +97,52 @@ impl Capabilities {
         self.missing.swap(bits, Ordering::Relaxed) != bits
     }
 
-    /// Must follow [`Self::set_missing`].
-    pub(crate) fn set_reported(&self, addresses: &BTreeSet<String>) {
-        self.reported.lock().clone_from(addresses);
+    pub(crate) fn is_missing(&self, capability: Capability) -> bool {
+        self.missing.load(Ordering::Relaxed) & capability.bit() != 0
     }
 
-    /// Whether all `others` have said that they have it.
-    pub(crate) fn is_confirmed(&self, capability: Capability, others: &[String]) -> bool {
-        let reported = self.reported.lock();
-        others.iter().all(|it| reported.contains(it)) && self.require(capability).is_ok()
-    }
-
-    /// Fails with a code on which producers try another broker.
-    pub(crate) fn require(&self, capability: Capability) -> Result<(), Failure> {
-        if self.missing.load(Ordering::Relaxed) & capability.bit() == 0 {
+    /// Fails with a code on which producers try another broker. The remark names `feature`.
+    pub(crate) fn require(&self, capability: Capability, feature: &str) -> Result<(), Failure> {
+        if !self.is_missing(capability) {
             return Ok(());
         }
-        let name = capability.name();
-        let remark = format!(
-            "a member of this broker group runs a release without {name}; finish the upgrade"
-        );
+        let remark = format!("cannot use {feature} while {}", capability.obstacle());
         Err(Failure::new(response_code::SERVICE_NOT_AVAILABLE, remark))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Capability::*, *};
+
+    /// The last release sends and expects these very names.
+    const WITH_ARCHIVE: &str = "timers,transactions,users,archive,retention,quotas,lightQueues,safeChanges,\
+                                keepOrder,groupModes,dismissedLetters";
+
+    #[test]
+    fn a_broker_lists_every_name_that_the_last_release_checks() {
+        let mut settings = Settings::default();
+        assert_eq!(
+            Capability::list_of(&settings),
+            WITH_ARCHIVE.replace("archive,", "")
+        );
+        settings.archive_url = "file:///archive".to_owned();
+        assert_eq!(Capability::list_of(&settings), WITH_ARCHIVE);
+    }
+
+    #[test]
+    fn a_member_without_a_list_is_javas_and_an_archive_is_missed_only_by_a_broker_that_has_one() {
+        let plain = WITH_ARCHIVE.replace("archive,", "");
+        let plain = plain.as_str();
+        for (theirs, own, missing) in [
+            (None, plain, vec![Native]),
+            (None, WITH_ARCHIVE, vec![Native, Archive]),
+            (Some(plain), plain, vec![]),
+            (Some(plain), WITH_ARCHIVE, vec![Archive]),
+            (Some(WITH_ARCHIVE), plain, vec![]),
+            (Some("later,archive"), WITH_ARCHIVE, vec![]),
+        ] {
+            assert_eq!(Capability::missing_in(theirs, own), missing, "{theirs:?}");
+        }
     }
 }

@@ -102,7 +102,8 @@ impl Tables {
 impl Shared {
     /// Fails if no new offset in a light queue can be stored now.
     pub(super) fn admit_light_offset(&self) -> Result<(), Failure> {
-        self.role.require(Capability::LightQueues)?;
+        self.role
+            .require(Capability::Native, "light queues or lite topics")?;
         let max = self.settings.get().light_offsets_max.get();
         if self.tables.offsets().light().len() < max as usize {
             return Ok(());

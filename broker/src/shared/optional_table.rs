@@ -1,4 +1,4 @@
-//! The replication of a table that most groups never fill, and that older members do not have.
+//! The replication of a table that most groups never fill, and that Java members do not have.
 //!
 //! **Invariant:** a table that has never changed writes nothing to the log.
 

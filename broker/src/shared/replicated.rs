@@ -1,6 +1,6 @@
 //! State that reaches the replicas as changes in the log. `app/open.rs` lists the tables.
 //!
-//! **Invariant:** replication knows a table only through this trait, and older replicas skip unknown tables.
+//! **Invariant:** replication knows a table only through this trait, and replicas skip unknown tables.
 
 use bytes::Bytes;
 use rmq_types::{CommitLogOffset, MasterEpoch};

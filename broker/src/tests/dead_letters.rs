@@ -151,11 +151,11 @@ async fn a_resend_that_needs_too_many_ranges_stays_unmarked_and_opens_no_earlier
 async fn nothing_is_dismissed_while_a_member_would_forget_it() {
     let broker = with_letters(1).await;
     let capabilities = broker.shared().role.capabilities();
-    capabilities.set_missing([Capability::DismissedLetters].into_iter());
+    capabilities.set_missing([Capability::Native].into_iter());
     let response = broker.dismiss(0..1).await;
     refused(
         &response,
         response_code::SERVICE_NOT_AVAILABLE,
-        "finish the upgrade",
+        "is a Java broker",
     );
 }

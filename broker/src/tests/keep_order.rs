@@ -244,7 +244,7 @@ async fn a_second_change_waits_until_the_last_blocker_is_given_up_and_then_cuts_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_waits_for_a_group_without_the_feature_and_can_be_cancelled() {
     let Pair { a, b, .. } = &Pair::start(KEEP).await;
-    (b.shared().role.capabilities()).set_missing([Capability::KeepOrder].into_iter());
+    (b.shared().role.capabilities()).set_missing([Capability::Native].into_iter());
     refused(
         &b.put_topic(TopicConfig::named("U"), Some(KEEP)).await,
         14,
@@ -256,7 +256,7 @@ async fn a_change_waits_for_a_group_without_the_feature_and_can_be_cancelled() {
         "of this cluster",
     );
     ok(a.change_order(Some("b"), None).await);
-    assert!(a.order_in(OrderPhase::Waiting, 1).await.waits_for[0].contains("finish the upgrade"));
+    assert!(a.order_in(OrderPhase::Waiting, 1).await.waits_for[0].contains("is a Java broker"));
     a.send("T", "goes on").await;
     ok(a.change_order(Some("a"), None).await);
     a.order_in(OrderPhase::Stable, 1).await;

@@ -107,12 +107,12 @@ async fn a_mode_is_not_changed_while_a_member_would_ignore_it() {
     let broker = TestBroker::to_pop(1, "").await;
     ok(broker.set_group_mode(Some(Pop)).await);
     let capabilities = broker.shared().role.capabilities();
-    capabilities.set_missing([Capability::GroupModes].into_iter());
+    capabilities.set_missing([Capability::Native].into_iter());
     let response = broker.set_group_mode(Some(Pull)).await;
     refused(
         &response,
         response_code::SERVICE_NOT_AVAILABLE,
-        "finish the upgrade",
+        "is a Java broker",
     );
     ok(broker.set_group_mode(Some(Pop)).await);
     ok(broker.set_group_mode(None).await);

@@ -18,7 +18,7 @@ use super::{
     record::{FIRST_OFFSET, ROLLED_FROM},
     request::{TIMES, push_target},
 };
-use crate::shared::{Capability, Shared, Waiting, first_record_from, losses::GroupQueue};
+use crate::shared::{Shared, Waiting, first_record_from, losses::GroupQueue};
 
 /// What would make Java delay a message again, or make it a recall or a rolled copy.
 const OF_AN_EARLIER_WAIT: [&str; 9] = [
@@ -53,7 +53,7 @@ pub(super) fn record_loss(shared: &Shared, log_offset: u64, cause: LossCause) {
 
 impl Timers {
     /// The properties with which a stored message waits in the timer queue, until it goes to a queue of `topic` at the
-    /// time `due`. `None` if it cannot be a timer, because they are too long or a member has no timers.
+    /// time `due`. `None` if it cannot be a timer, because they are too long or timers are switched off.
     pub(crate) fn properties_to_wait(
         &self,
         stored: &[u8],
@@ -61,7 +61,6 @@ impl Timers {
         queue_id: u32,
         due: i64,
     ) -> Option<Vec<u8>> {
-        self.shared.role.require(Capability::Timers).ok()?;
         let mut text = Vec::with_capacity(stored.len() + 32);
         let dropped = [OF_AN_EARLIER_WAIT.as_slice(), TIMES.as_slice()].concat();
         properties::copy_without(stored, &dropped, &mut text);

@@ -14,8 +14,8 @@ use rmq_protocol::{
 use rmq_timer::TimerKind;
 use rmq_types::system;
 
-/// Ours, on a rolled copy: `ROLLS:OFFSET`, with the offset of the record that it replaces. Java and older releases
-/// leave it as it is when they roll the copy again, so it counts only if `ROLLS` is the record's count.
+/// Ours, on a rolled copy: `ROLLS:OFFSET`, with the offset of the record that it replaces. Java leaves it as it
+/// is when it rolls the copy again, so it counts only if `ROLLS` is the record's count.
 pub(super) const ROLLED_FROM: &str = "TIMER_ROLLED_FROM";
 
 /// In a rolled copy: the log offset of the record that was first stored for its message. A roll takes only some records

@@ -53,7 +53,7 @@ use crate::{
     config::Settings,
     files::{LoadError, PersistError},
     metrics::Page,
-    shared::{Capability, Failure, Promotion, Scheduler, Shared, Subsystem, ledger::Charge},
+    shared::{Failure, Promotion, Scheduler, Shared, Subsystem, ledger::Charge},
 };
 
 /// The transactions of a broker.
@@ -112,7 +112,7 @@ impl Transactions {
             );
             return Err(Failure::new(response_code::SYSTEM_BUSY, remark));
         }
-        self.shared.role.require(Capability::Transactions)
+        Ok(())
     }
 
     /// Half messages have become readable.

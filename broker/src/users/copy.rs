@@ -250,9 +250,7 @@ impl Users {
         ) {
             (response_code::SUCCESS, Some(fields)) => fields,
             (response_code::SUCCESS | response_code::REQUEST_CODE_NOT_SUPPORTED, _) => {
-                return Err(
-                    "it runs Java or an older release; change its users separately".to_owned(),
-                );
+                return Err("it runs Java's broker; change its users separately".to_owned());
             }
             (response_code::NO_PERMISSION, _) => {
                 return Err("it does not accept this broker as a server; set peerTlsMode or innerClientAuthenticationCredentials".to_owned());

@@ -25,10 +25,7 @@ use crate::{
     files::{LoadError, PersistError},
     metadata::ConfigTable,
     metrics::Page,
-    shared::{
-        Answer, Call, Capability, Failure, Needs, OptionalTable, Promotion, Shared, Subsystem,
-        success,
-    },
+    shared::{Answer, Call, Failure, Needs, OptionalTable, Promotion, Shared, Subsystem, success},
 };
 
 /// The feature's state.
@@ -110,7 +107,6 @@ impl Users {
         if let Some(replication) = self.shared.role.member() {
             let epoch = i64::from(replication.epoch().get());
             self.shared.role.refuses(Needs::Users).map_or(Ok(()), Err)?;
-            self.shared.role.require(Capability::Users)?;
             self.table().lead(epoch, self.shared.now())?;
         }
         Ok(())

@@ -2,8 +2,8 @@
 //! store wrote without waiting for its disk, a start found the log shorter than it was, or a replica made a cut that
 //! may have taken some.
 //!
-//! One line of text: the host's boot id, `sync` or `async`, `whole` or `lacking`, and the id of the mount. Releases
-//! before 0.5.0 neither write nor read the last word.
+//! One line of text: the host's boot id, `sync` or `async`, `whole` or `lacking`, and the id of the mount.
+//! The last word may be absent.
 //! **Invariant:** once `lacking`, the file says so through any number of starts, until somebody who
 //! knows (a replica that has caught up with its master) says that nothing is missing any more.
 

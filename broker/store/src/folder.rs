@@ -84,7 +84,7 @@ impl Folder {
 }
 
 /// Topics that were deleted, with the end of the log at that time: recovery does not bring their
-/// records back. One line each: offset, space, topic. Its checksum is the next line, which older releases skip.
+/// records back. One line each: offset, space, topic. Its checksum, if it has one, is the next line.
 #[derive(Debug, Default)]
 pub(crate) struct Tombstones {
     path: PathBuf,
@@ -96,7 +96,7 @@ pub(crate) struct Tombstones {
 }
 
 const CHECKSUM_LINE: &str = "crc ";
-/// Precedes the offset of an expired deletion, so older releases skip its line.
+/// Precedes the offset of an expired deletion.
 const EXPIRED_MARK: char = '~';
 const EXPIRED_MAX: usize = 1024;
 

@@ -1,7 +1,7 @@
 //! Puts a file that another member still has in front of the log.
 //!
-//! The copy grows in a folder inside the log's own, which is on the same disk and which Java and earlier
-//! releases pass over. **Invariant:** a file joins the log only when it is whole and sound and its queue
+//! The copy grows in a folder inside the log's own, which is on the same disk and which Java skips.
+//! **Invariant:** a file joins the log only when it is whole and sound and its queue
 //! entries are on the disk. Until then those entries look like entries of an expired file.
 
 use std::{

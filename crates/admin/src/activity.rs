@@ -6,26 +6,15 @@ use std::collections::BTreeMap;
 
 use rmq_protocol::{
     body::{Activity, ConsumeStats, GroupActivity, ProducerTable, TopicBacklog, VisibleNames},
-    header::{GET_ACTIVITY, GET_VISIBLE_NAMES},
+    header::GET_VISIBLE_NAMES,
     remoting::{Command, request_code, response_code::NO_PERMISSION},
 };
 
 use crate::{AdminClient, Answers, AskError, Scope, TargetError};
 
 impl AdminClient {
-    /// The topics and groups of the broker at `addr`. Java brokers report fewer figures.
-    pub async fn activity_at(&self, addr: &str) -> Result<Activity, AskError> {
-        let request = Command::request(GET_ACTIVITY);
-        match self
-            .fetch_pages(addr, request, Activity::from_json, join_activity)
-            .await
-        {
-            Err(error) if error.is_unsupported() => self.activity_from_tables(addr).await,
-            outcome => outcome,
-        }
-    }
-
-    async fn activity_from_tables(&self, addr: &str) -> Result<Activity, AskError> {
+    /// The topics and groups of the Java broker at `addr`, with the few figures that it reports.
+    pub(crate) async fn activity_from_tables(&self, addr: &str) -> Result<Activity, AskError> {
         let topics = self.topic_configs_at(addr).await?;
         let mut backlogs: BTreeMap<String, Vec<TopicBacklog>> = BTreeMap::new();
         let add = |group, topics: Vec<ConsumeStats>| {

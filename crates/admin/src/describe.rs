@@ -114,7 +114,7 @@ fn note<T>(notes: &mut Vec<String>, what: &str, answers: &Answers<T>) {
     for (target, error) in answers.failures() {
         let broker = target.label();
         notes.push(if error.is_unsupported() {
-            format!("{what}: {broker} runs Java's broker or an earlier version")
+            format!("{what}: {broker} runs Java's broker")
         } else {
             format!("{what} on {broker}: {error}")
         });

@@ -158,10 +158,9 @@ impl LetterSelection {
         };
         let request = request(MARK_DISMISSED, &header).with_body(body.to_json());
         match self.admin.tell(&addr, request).await {
-            Err(error) if error.is_unsupported() => Err(format!(
-                "{addr} runs Java's broker or an earlier version, which cannot dismiss dead letters"
-            )
-            .into()),
+            Err(error) if error.is_unsupported() => {
+                Err(format!("{addr} runs Java's broker, which cannot dismiss dead letters").into())
+            }
             outcome => outcome.map_err(Cause::from),
         }
     }

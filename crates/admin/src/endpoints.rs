@@ -1,20 +1,8 @@
-//! What a server's HTTP endpoints report, as typed values: `/restart-safety` and `/metrics`.
+//! What a server's HTTP endpoint `/restart-safety` reports, as typed values.
 //!
 //! **Invariant:** pure. An objection to a restart that cannot be read is still an objection.
 
 use serde::Deserialize;
-
-/// Every server that has loaded a certificate exports this metric.
-const CERTIFICATE_METRIC: &str = "rocketmq_tls_certificate_expiry_timestamp_seconds";
-
-/// Whether a server's metrics show that it has loaded a certificate.
-#[must_use]
-pub fn has_certificate(metrics: &str) -> bool {
-    let mut names = metrics
-        .lines()
-        .filter_map(|line| line.split(['{', ' ']).next());
-    names.any(|name| name == CERTIFICATE_METRIC)
-}
 
 #[derive(Deserialize)]
 struct RestartSafety {
@@ -118,19 +106,5 @@ mod tests {
     fn an_unknown_class_blocks_a_restart_even_beside_one_that_does_not() {
         let risks = Risk::all_in(503, &objections(&["ofALaterRelease", "structurallyUnsafe"]));
         assert_eq!(risks, [Risk::StructurallyUnsafe, Risk::NoAnswer]);
-    }
-
-    #[test]
-    fn only_a_sample_of_the_metric_shows_a_certificate() {
-        assert!(has_certificate(&format!("a 1\n{CERTIFICATE_METRIC} 1")));
-        assert!(has_certificate(&format!(
-            "{CERTIFICATE_METRIC}{{certificate=\"ca\"}} 1\n"
-        )));
-        assert!(!has_certificate(&format!(
-            "# TYPE {CERTIFICATE_METRIC} gauge\n"
-        )));
-        assert!(!has_certificate(&format!(
-            "a{{topic=\"{CERTIFICATE_METRIC}\"}} 1\n"
-        )));
     }
 }

@@ -121,7 +121,7 @@ impl AskError {
         self.code() == Some(response_code::NO_PERMISSION)
     }
 
-    /// True when the server does not know the request, because it is Java's or of an earlier release.
+    /// True when the server does not know the request, as Java's servers do not know ours.
     #[must_use]
     pub fn is_unsupported(&self) -> bool {
         self.code() == Some(response_code::REQUEST_CODE_NOT_SUPPORTED)

@@ -175,7 +175,7 @@ impl AdminClient {
             .await
     }
 
-    /// Those of these groups that the broker at `addr` has (code 201). Java's and older brokers add all their others.
+    /// Those of these groups that the broker at `addr` has (code 201). Java's brokers add all their others.
     pub async fn groups_including(&self, addr: &str, names: &[&str]) -> Result<Groups, AskError> {
         if names.is_empty() {
             return Ok(Groups::new());

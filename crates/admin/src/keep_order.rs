@@ -189,7 +189,7 @@ impl AdminClient {
                 && !route.write_queues().is_empty()
             {
                 return Err(OrderError::Waits(format!(
-                    "NameServer {addr} does not serve the topic's list of queues; it must run this release"
+                    "NameServer {addr} does not serve the topic's list of queues; Java's NameServers do not support keepOrder"
                 )));
             }
         }

@@ -121,7 +121,7 @@ pub use diagnosis::{
     Diagnoses, Diagnosis, Finding, GroupState, Head, NotChecked, Reason, Remedy, Unchecked,
 };
 pub use dismissal::{LetterChange, LetterSelection, LettersChanged, SelectError};
-pub use endpoints::{Risk, has_certificate};
+pub use endpoints::Risk;
 pub use error::{
     AskError, FollowError, NameServerError, OffsetError, ReadError, SendError, TargetError,
 };

@@ -187,11 +187,11 @@ impl AdminClient {
     ) -> Result<(), AskError> {
         // Brokers take attributes as changes: `+name` or `-name`.
         let set = after.attributes.iter();
-        // After a downgrade, a broker has these attributes but refuses any request that names them.
-        let is_newer =
+        // A Java broker can have copied these attributes, but refuses any request that names them.
+        let is_ours =
             |name: &str| name == SubscriptionGroupConfig::MODE || name == GroupPatience::ATTRIBUTE;
         let set = set.filter(|(name, value)| {
-            !is_newer(name) || before.and_then(|it| it.attributes.get(*name)) != Some(*value)
+            !is_ours(name) || before.and_then(|it| it.attributes.get(*name)) != Some(*value)
         });
         let set = set.map(|(name, value)| (format!("+{name}"), value.clone()));
         let removed = (before.into_iter().flat_map(|it| it.attributes.keys()))
@@ -206,10 +206,10 @@ impl AdminClient {
         let mut result = self.tell(addr, put).await;
         if let Err(AskError::Refused { remark, .. }) = &mut result {
             if is_unknown(remark, SubscriptionGroupConfig::MODE) {
-                "its version has no mode for a whole group; upgrade it, or use `mqadmin setConsumeMode` for each topic"
+                "Java's broker has no mode for a whole group; use `mqadmin setConsumeMode` for each topic"
                     .clone_into(remark);
             } else if is_unknown(remark, GroupPatience::ATTRIBUTE) {
-                "its version has no patience for a group; upgrade it, or leave the patience out"
+                "Java's broker has no patience for a group; leave the patience out"
                     .clone_into(remark);
             }
         }
@@ -226,7 +226,7 @@ impl AdminClient {
     }
 }
 
-/// Whether a refusal names this attribute as unknown, in Java's words or in those of an earlier release.
+/// Whether a refusal names this attribute as unknown, as Java's do.
 fn is_unknown(remark: &str, attribute: &str) -> bool {
     let cause = remark.split(';').next().unwrap_or_default();
     cause.contains("unsupported") && cause.contains(attribute)

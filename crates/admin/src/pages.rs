@@ -1,7 +1,6 @@
 //! Listings that are read in pages, and tables that are read again only when they have changed.
 //!
-//! **Invariant:** a listing is whole or an error. Java's brokers and our older ones respond with one page that has
-//! everything.
+//! **Invariant:** a listing is whole or an error. Java's brokers respond with one page that has everything.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,6 +1,6 @@
 //! What a broker reports about itself (code 28), as typed values.
 //!
-//! **Invariant:** tools read run-time keys only here. Java brokers and earlier releases lack many
+//! **Invariant:** tools read run-time keys only here. Java brokers lack many
 //! of them, so a key that is missing or malformed is absent and never an error.
 
 use std::{collections::BTreeMap, str::FromStr};
@@ -15,7 +15,7 @@ use rmq_protocol::body::{
 pub struct BrokerRuntime {
     /// The RocketMQ version that it advertises, such as `V5_3_3`.
     pub version: Option<String>,
-    /// The version of its binary. Java brokers and version 0.1.0 do not report it.
+    /// The version of its binary. Java brokers do not report it.
     pub rmq_version: Option<String>,
     /// The commit of its binary, if the build named it.
     pub rmq_commit: Option<String>,

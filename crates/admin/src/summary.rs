@@ -180,7 +180,7 @@ impl AdminClient {
         self.ask_scope(scope, work).await
     }
 
-    /// The summary of the broker at `addr` (code 10975). Java's brokers and our earlier ones have no facts and no
+    /// The summary of the broker at `addr` (code 10975). Java's brokers have no facts and no
     /// sizes, and respond only to a user who may read the whole cluster.
     pub async fn summary_at(
         &self,
@@ -196,7 +196,7 @@ impl AdminClient {
         if matches!(parts, SummaryParts::Facts) {
             return Ok(Activity::default());
         }
-        let mut all = self.activity_at(addr).await?;
+        let mut all = self.activity_from_tables(addr).await?;
         if let SummaryParts::Topic(topic) = parts {
             all.topics.retain(|it| it.name == topic.as_str());
         }

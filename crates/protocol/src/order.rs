@@ -127,7 +127,7 @@ pub struct OrderReport {
     pub readers: BTreeMap<String, PartProgress>,
     /// The progress of any other consumer group.
     pub stranger: PartProgress,
-    /// Absent in releases up to 0.3, whose masters also do not ask the leader when a consumer group waits.
+    /// Absent if `order` is.
     pub newcomers: Option<Newcomers>,
     /// The unread messages of lite topics by consumer group, and the open transactions, while a change is wanted.
     pub lite: BTreeMap<String, u64>,

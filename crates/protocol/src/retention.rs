@@ -49,7 +49,7 @@ impl Retention {
         attributes.get(ATTRIBUTE)?.parse().ok()
     }
 
-    /// Whether a text may be stored in [`ATTRIBUTE`], where members of earlier releases have to read it too.
+    /// Whether a text may be stored in [`ATTRIBUTE`], which every member has to read.
     #[must_use]
     pub fn is_attribute(text: &str) -> bool {
         text.len() <= TEXT_BYTES_MAX

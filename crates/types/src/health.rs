@@ -2,7 +2,7 @@
 //! compare their reports.
 //!
 //! **Invariant:** these values decide only who is replaced and who is preferred, never whose log an
-//! election may rely on. Releases without them ignore them.
+//! election may rely on.
 
 use std::collections::BTreeSet;
 

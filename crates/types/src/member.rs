@@ -174,11 +174,11 @@ pub struct MemberReport {
     pub damaged: bool,
     /// How many members its configuration gives the group; 0 if it does not say.
     pub expected: u32,
-    /// The offset at which its log begins; absent if the log is empty, and from older releases.
+    /// The offset at which its log begins; absent if the log is empty.
     pub start: Option<u64>,
     /// The newest decision that it knows of. Controllers that know less have gone back in time.
     pub known: GroupVersion,
-    /// How well it works; absent from older releases.
+    /// How well it works, if it says.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health: Option<HealthReport>,
 }
@@ -202,7 +202,7 @@ pub struct Claim {
     /// It is master, and its replicas confirm that at this moment.
     pub serving: Option<Serving>,
     /// The [generation](Directive::generation) under which this process believes that it still holds the id. Absent
-    /// from a process that has not held the id or knows that it was displaced, and from older releases.
+    /// from a process that has not held the id or knows that it was displaced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub generation: Option<u64>,
 }

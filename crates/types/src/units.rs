@@ -70,7 +70,7 @@ fn terms(text: &str) -> Option<Vec<Term<'_>>> {
     Some(terms)
 }
 
-/// The terms of a text in the narrow spelling of manifests and attributes, which Kubernetes and earlier releases
+/// The terms of a text in the narrow spelling of manifests and attributes, which Kubernetes and the last release
 /// read too: no blanks, up to three decimals, and only these units.
 #[must_use]
 pub fn compact<'a>(text: &'a str, units: &[&str]) -> Option<Vec<Term<'a>>> {

@@ -34,8 +34,6 @@ pub struct Retention {
     pub topics: BTreeMap<String, i64>,
     /// The first log offset on the master's volume.
     pub volume_start: u64,
-    /// Every member of the group can read a head of version 2. Until then, log objects are kept instead.
-    pub may_compact: bool,
     /// The source of a restored group.
     pub origin: Option<Origin>,
     /// How large the objects become.
@@ -219,7 +217,7 @@ impl Writer {
             return Ok(Next::Idle.into());
         };
         let until = retention.volume_start.min(self.head.line.end);
-        if self.head.line.compacted.is_none() && retention.may_compact {
+        if self.head.line.compacted.is_none() {
             let (line, origin) = (&self.head.line, self.origin());
             if origin.is_some() || line.retains_until().is_some() {
                 let from = origin

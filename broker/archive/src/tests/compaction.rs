@@ -8,14 +8,12 @@ use super::{fixture::*, retaining::*};
 use crate::*;
 
 #[test]
-fn a_head_keeps_version_1_and_all_its_objects_until_the_group_may_compact() {
+fn a_head_keeps_version_1_and_all_its_objects_until_compaction_begins() {
     let storage = Metered::default();
     let mut group = Group::new(&storage, &[("a", 1000)]);
-    group.retention.may_compact = false;
-    group.run(30);
+    group.load(30);
     assert_eq!(group.writer.head().version(), 1);
     assert_eq!(group.writer.head().line.start, 0);
-    group.retention.may_compact = true;
     group.run(1);
     assert_eq!(group.writer.head().version(), 2);
     assert!(group.writer.head().line.start > 0);
@@ -29,7 +27,7 @@ fn a_head_keeps_version_1_and_all_its_objects_until_the_group_may_compact() {
 }
 
 #[test]
-fn a_group_without_retention_writes_what_an_earlier_release_reads() {
+fn a_group_without_retention_compacts_nothing() {
     let storage = Metered::default();
     let mut group = Group::new(&storage, &[]);
     group.run(30);

@@ -105,7 +105,6 @@ impl<'a> Group<'a> {
         let topics = hours.iter().map(|(it, hours)| ((*it).into(), hours * HOUR));
         let retention = Retention {
             topics: topics.collect(),
-            may_compact: true,
             sizes: Sizes {
                 segment_bytes: 4000,
                 block_bytes: 500,

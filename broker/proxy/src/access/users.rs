@@ -43,7 +43,7 @@ pub(super) enum Failure {
 
 type Verdict = Result<Arc<User>, Failure>;
 
-/// One broker's verdict, and the age of the user that it is based on. Older releases report no age.
+/// One broker's verdict, and the age of the user that it is based on.
 struct Opinion {
     verdict: Verdict,
     login_revision: i64,
@@ -221,7 +221,7 @@ fn failure_of(code: i32, remark: &str) -> Failure {
         }
         response_code::NO_PERMISSION => Failure::Denied(Denial::BadCredentials),
         response_code::REQUEST_CODE_NOT_SUPPORTED => {
-            unavailable("Java brokers and older releases do not verify gRPC signatures")
+            unavailable("Java brokers do not verify gRPC signatures")
         }
         _ => unavailable(remark),
     }

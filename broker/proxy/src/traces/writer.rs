@@ -106,8 +106,7 @@ impl Writer<'_> {
         if !was_dropping {
             tracing::warn!(
                 %refusal,
-                "dropping traces until a master takes them; Java brokers and those before 0.5.0 need \
-                 traceTopicEnable=true"
+                "dropping traces until a master takes them; Java brokers need traceTopicEnable=true"
             );
         }
     }

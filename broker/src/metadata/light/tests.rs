@@ -74,7 +74,7 @@ fn fill(table: &LightOffsets, count: usize, offset: i64) {
 }
 
 #[test]
-fn a_replica_finds_what_an_older_master_committed_in_a_topic_that_is_named_like_a_light_queue() {
+fn a_stored_change_keeps_the_offsets_of_a_topic_that_is_named_like_a_light_queue() {
     let folder = TempDir::new().unwrap();
     let table = OffsetTable::open(folder.path(), Box::new(Log::new())).unwrap();
     table.follow(ConsumerOffsets {

@@ -281,8 +281,8 @@ impl CutOvers {
     }
 
     async fn plan(&self, wanted: &CutOver) -> Result<Record, Failure> {
-        // An older successor would trust the progress that the old master claims behind its fence.
-        self.shared.role.require(Capability::SafeChanges)?;
+        // A Java successor could neither finish the cut-over nor abort it.
+        self.shared.role.require(Capability::Native, "a cut-over")?;
         let progress = self.follower.progress();
         if let Some(problem) = progress.problem {
             return Err(not_yet(format!("the copy is stuck: {}", problem.message)));

@@ -147,7 +147,7 @@ impl OldQueues {
         let mut ends = self.all();
         change(&mut ends);
         if ends != *self.ends.lock() {
-            // Older releases would take a checksum for a topic. Every start asks the master again.
+            // Every member of the object is a topic, so there is no checksum. Every start asks the master again.
             let text = serde_json::json!(ends).to_string();
             files::write(&self.file, text.as_bytes(), Checksum::None)?;
             *self.ends.lock() = ends;

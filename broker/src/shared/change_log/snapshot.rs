@@ -1,7 +1,7 @@
 //! Snapshots of all tables in the log.
 //!
 //! A snapshot is the changes between [`SNAPSHOT_BEGIN`], whose text is a [`Beginning`], and [`SNAPSHOT_END`], whose
-//! text is a [`Queues`]. Older releases read neither text.
+//! text is a [`Queues`].
 //!
 //! **Invariant:** incomplete tables are never written, and no topic is deleted between the reading of [`Queues`]
 //! and the end of its snapshot.

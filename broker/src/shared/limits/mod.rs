@@ -262,9 +262,9 @@ impl Shared {
         self.role.check_tables_complete()?;
         if let Some(replication) = self.role.member() {
             self.role.check_leads()?;
-            // A quota can always be deleted, even after a member was rolled back.
+            // A quota can always be deleted, even beside a Java member.
             if changed.iter().any(|record| !record.quota.is_empty()) {
-                self.role.require(Capability::Quotas)?;
+                self.role.require(Capability::Native, "quotas")?;
             }
             table.lead(i64::from(replication.epoch().get()), self.now())?;
         }

@@ -111,9 +111,14 @@ impl RoleState {
         &self.capabilities
     }
 
-    /// Fails while another member lacks a feature.
-    pub(crate) fn require(&self, capability: Capability) -> Result<(), Failure> {
-        self.capabilities.require(capability)
+    /// Fails while another member lacks a capability that `feature` needs.
+    pub(crate) fn require(&self, capability: Capability, feature: &str) -> Result<(), Failure> {
+        self.capabilities.require(capability, feature)
+    }
+
+    /// Whether another member has responded as a Java broker.
+    pub(crate) fn has_java_member(&self) -> bool {
+        self.capabilities.is_missing(Capability::Native)
     }
 
     /// Lets a fence or a stop begin between two requests.

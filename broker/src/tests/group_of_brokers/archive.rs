@@ -139,7 +139,10 @@ async fn a_group_is_not_sealed_while_a_member_would_ignore_it() {
     let archive = TestArchive::new();
     let group = pair(&archive, "archiveUrl=").await;
     let role = &group.brokers[0].shared().role;
-    let lacks_it = async || role.require(crate::shared::Capability::Archive).err();
+    let lacks_it = async || {
+        role.capabilities()
+            .is_missing(crate::shared::Capability::Archive)
+    };
     eventually("the group cannot archive", lacks_it).await;
     let response = group.brokers[0].ask(SEAL_ARCHIVE).await;
     refused(&response, SERVICE_NOT_AVAILABLE, "finish the rollout");

@@ -7,7 +7,7 @@ use rmq_protocol::{
     body::LiteAction,
     remoting::{Command, request_code as code},
 };
-use rmq_testing::{eventually, soon};
+use rmq_testing::soon;
 use tokio::sync::mpsc;
 
 use super::{
@@ -20,16 +20,10 @@ use super::{
     Group,
     pop_handover::{fail_over, switch_over},
 };
-use crate::shared::Capability;
 
 async fn bound(lines: &str, attributes: &str) -> (Group, usize) {
     let group = Group::start(2, &format!("forwardToMaster=true\n{lines}"), &[]).await;
     let master = group.in_sync(1).await;
-    let role = &group.brokers[master].shared().role;
-    eventually("light queues are on", async || {
-        role.require(Capability::LightQueues).ok()
-    })
-    .await;
     group.brokers[master].bind(attributes).await;
     (group, master)
 }

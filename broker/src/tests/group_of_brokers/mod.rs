@@ -4,6 +4,7 @@ mod added;
 mod archive;
 mod archive_reads;
 mod broken_link;
+mod capabilities;
 mod copied_files;
 mod deletions;
 mod durability;

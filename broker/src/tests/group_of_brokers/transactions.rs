@@ -1,16 +1,7 @@
 //! Transactions that are forwarded to the master, and taken over by the next one.
 
-use rmq_protocol::{
-    body::KvTable,
-    remoting::{Command, request_code as code},
-};
-use rmq_testing::eventually;
-use tokio::time::timeout;
-
 use super::{
     super::{
-        Peer,
-        fixture::PATIENCE,
         ok, refused,
         transaction::{COMMIT, Producer, ROLLBACK, begin},
     },
@@ -42,50 +33,6 @@ async fn the_next_master_checks_what_is_open_and_repeats_no_commit() {
     }
     ok(next.call(open.end(COMMIT)).await);
     assert_eq!(group.read(1 - master, "T").await, ["committed", "open"]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_master_asks_again_what_its_members_can_do_when_a_replica_connects() {
-    let mut group = Group::start(1, "syncBrokerMetadataPeriod=1000\n", &[]).await;
-    group.master().await;
-    group.brokers[0].topic("T", 1).await;
-    let (release, capabilities) = tokio::sync::watch::channel("");
-    let member = Peer::start(move |_| {
-        let listed = (*capabilities.borrow()).to_owned();
-        let table = [("capabilities".to_owned(), listed)].into();
-        Command::success(0).with_body(KvTable { table }.to_json())
-    });
-    for code in [
-        code::CONTROLLER_APPLY_BROKER_ID,
-        code::CONTROLLER_REGISTER_BROKER,
-    ] {
-        let join = Command::request(code)
-            .with_ext("clusterName", "c")
-            .with_ext("brokerName", "b")
-            .with_ext("appliedBrokerId", "2")
-            .with_ext("registerCheckCode", format!("{};1", member.address()))
-            .with_ext("brokerId", "2")
-            .with_ext("brokerAddress", member.address())
-            .with_ext("invokeTime", "1");
-        group.control(join).await;
-    }
-    let until_refused = async |group: &Group, wanted: bool| {
-        let timer = [("TIMER_DELAY_SEC", "3600")];
-        let send = async || {
-            let response = group.brokers[0].send_to(("T", 0), "x", &timer).await;
-            let remark = response.remark.as_deref().unwrap_or_default();
-            remark.contains("without timers") == wanted
-        };
-        // Shorter than the minute after which a member is asked again anyway.
-        let knows = eventually("the master knows whether all members have timers", send);
-        timeout(PATIENCE, knows).await.unwrap();
-    };
-    until_refused(&group, true).await;
-    release.send("timers,transactions,users").unwrap();
-    until_refused(&group, false).await;
-    release.send("").unwrap();
-    group.join("").await;
-    until_refused(&group, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use rmq_auth::Credentials;
 use rmq_net::{Client, ClientOptions, tls::PeerMode};
 use rmq_protocol::{
-    body::{KvTable, UserInfo},
+    body::UserInfo,
     header::ACTING_USER,
     remoting::{Command, request_code as code},
 };
@@ -14,7 +14,7 @@ use rmq_testing::{eventually, soon};
 use super::Group;
 use crate::shared::Needs;
 use crate::tests::{
-    Peer, TestBroker,
+    TestBroker,
     access::{INNER, PASSWORD, Secrets, anonymous, bounds::commit, login, send, user_request},
     fixture::heartbeat,
     migrate::source::{OldMaster, follower, progress},
@@ -116,69 +116,6 @@ async fn users_keep_their_rights_through_forwarding_and_a_failover_with_mutual_t
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn users_keep_their_rights_through_forwarding_and_a_failover_with_inner_credentials() {
     keeps_users(PeerMode::Off, INNER).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn users_cannot_change_while_a_member_runs_an_older_release() {
-    let secrets = Secrets::new();
-    let lines = format!(
-        "{}syncBrokerMetadataPeriod=1000\n{INNER}",
-        secrets.settings(PeerMode::Off)
-    );
-    let mut group = Group::start(1, &lines, &[]).await;
-    group.client = login("root", PASSWORD);
-    group.brokers[0].use_client(login("root", PASSWORD));
-    assert_eq!(group.master().await, 0);
-    group.brokers[0].user("early", &["Topic:T=Pub"]).await;
-    let (upgrade, capabilities) = tokio::sync::watch::channel("timers,transactions");
-    let older = Peer::start(move |_| {
-        let table = [(
-            "capabilities".to_owned(),
-            (*capabilities.borrow()).to_owned(),
-        )]
-        .into();
-        Command::success(0).with_body(KvTable { table }.to_json())
-    });
-    for code in [
-        code::CONTROLLER_APPLY_BROKER_ID,
-        code::CONTROLLER_REGISTER_BROKER,
-    ] {
-        let join = Command::request(code)
-            .with_ext("clusterName", "c")
-            .with_ext("brokerName", "b")
-            .with_ext("appliedBrokerId", "2")
-            .with_ext("registerCheckCode", format!("{};1", older.address()))
-            .with_ext("brokerId", "2")
-            .with_ext("brokerAddress", older.address())
-            .with_ext("invokeTime", "1");
-        group.control(join).await;
-    }
-    let mut types = ["Super", "Normal"].into_iter().cycle();
-    let master = &group.brokers[0];
-    eventually("a change is refused", async || {
-        let info = UserInfo {
-            user_type: types.next().map(str::to_owned),
-            ..UserInfo::default()
-        };
-        let response = master
-            .call(user_request(code::AUTH_UPDATE_USER, "early", &info))
-            .await;
-        response.code != 0
-    })
-    .await;
-    let delete = || user_request(code::AUTH_DELETE_USER, "early", &UserInfo::default());
-    refused(
-        &master.call(delete()).await,
-        14,
-        "without users; finish the upgrade",
-    );
-    ok(master.call_as(&login("early", PASSWORD), send("T")).await);
-
-    upgrade.send("timers,transactions,users").unwrap();
-    eventually("the deletion succeeds", async || {
-        group.brokers[0].call(delete()).await.code == 0
-    })
-    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

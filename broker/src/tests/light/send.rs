@@ -157,10 +157,10 @@ async fn the_quota_refuses_only_messages_that_need_a_new_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_new_is_written_while_a_member_runs_an_older_release() {
+async fn nothing_new_is_written_while_a_member_is_a_java_broker() {
     let broker = with_parent("").await;
     let capabilities = broker.shared().role.capabilities();
-    capabilities.set_missing([Capability::LightQueues].into_iter());
+    capabilities.set_missing([Capability::Native].into_iter());
     let group = r#"{"groupName":"L","attributes":{"+lite.bind.topic":"T"}}"#;
     let commit = [
         ("consumerGroup", "G"),
@@ -176,7 +176,7 @@ async fn nothing_new_is_written_while_a_member_runs_an_older_release() {
             .await,
         broker.ask_with(code::UPDATE_CONSUMER_OFFSET, &commit).await,
     ] {
-        refused(&response, 14, "finish the upgrade");
+        refused(&response, 14, "is a Java broker");
     }
     broker.send("T", "plain").await;
 }

@@ -316,10 +316,10 @@ async fn a_broker_that_does_not_migrate_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn a_cut_over_waits_for_a_member_of_an_older_release() {
+async fn a_cut_over_is_refused_while_a_member_is_a_java_broker() {
     let rig = Rig::following().await;
     let capabilities = rig.new.shared().role.capabilities();
-    capabilities.set_missing(crate::shared::Capability::ALL.into_iter());
+    capabilities.set_missing([crate::shared::Capability::Native].into_iter());
     let response = rig
         .new
         .ask_body(CUT_OVER, CutOver::default().to_json())
@@ -327,7 +327,7 @@ async fn a_cut_over_waits_for_a_member_of_an_older_release() {
     refused(
         &response,
         response_code::SERVICE_NOT_AVAILABLE,
-        "finish the upgrade",
+        "is a Java broker",
     );
     capabilities.set_missing(std::iter::empty());
     ok(rig.ask(CUT_OVER, &[], 1).await);

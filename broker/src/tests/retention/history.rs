@@ -149,23 +149,14 @@ async fn the_history_of_a_catalogue_that_was_not_found_is_listed_as_unknown() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn history_is_served_from_the_old_url_and_not_copied_while_a_member_has_an_older_release() {
+async fn history_is_served_and_copied_once_the_old_url_is_back() {
     let (old, new) = (TestArchive::new(), TestArchive::new());
     let mut broker = with_history(&old, "").await;
     broker.stop().await;
     old.take_away();
     broker.start_again_with(&new.lines()).await;
-    let capabilities = broker.shared().role.capabilities();
-    capabilities.set_missing(crate::shared::Capability::ALL.into_iter());
     old.bring_back();
     broker.serves_audit(0..COUNT).await;
-    status_when(&broker, |it| {
-        it.problem
-            .as_ref()
-            .is_some_and(|it| it.reason == "OlderMember")
-    })
-    .await;
-    capabilities.set_missing(std::iter::empty());
     status_when(&broker, |it| it.source.is_none() && it.problem.is_none()).await;
 }
 

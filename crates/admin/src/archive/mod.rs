@@ -83,7 +83,7 @@ impl AdminClient {
         }
     }
 
-    /// What one broker reports about its archive; `None` if it has none, as Java's and older brokers.
+    /// What one broker reports about its archive; `None` if it has none, as Java's brokers.
     pub async fn archive_status(&self, addr: &str) -> Result<Option<ArchiveStatus>, AskError> {
         match self.archive_request(addr, GET_ARCHIVE_STATUS).await {
             Ok(status) => Ok(Some(status).filter(|status| !status.url.is_empty())),

@@ -119,7 +119,7 @@ pub enum NotChecked {
     #[error("did not respond")]
     Unreachable,
     /// It does not know the request.
-    #[error("runs Java's broker or an earlier version")]
+    #[error("runs Java's broker")]
     Unsupported,
     /// The caller lacks the permission.
     #[error("denied the request, which needs Get or Sub on the group")]

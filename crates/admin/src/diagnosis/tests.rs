@@ -409,10 +409,7 @@ fn no_group_is_healthy_while_a_broker_group_reports_no_facts() {
     all.add("new", Ok(&summary));
     assert_eq!(all.of("other").state(), GroupState::NotChecked);
     assert_eq!(all.of("stuck").reason(), Some(Reason::QueueUnread));
-    assert_eq!(
-        all.unchecked()[0].to_string(),
-        "old runs Java's broker or an earlier version"
-    );
+    assert_eq!(all.unchecked()[0].to_string(), "old runs Java's broker");
 }
 
 #[test]

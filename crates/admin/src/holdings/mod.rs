@@ -135,7 +135,7 @@ impl AdminClient {
             .await
         {
             Err(error) if error.is_unsupported() => {
-                let problem = "the broker runs Java or an older release, which cannot list them";
+                let problem = "it is a Java broker, which cannot list them";
                 Ok(Holdings {
                     items: vec![Holding::unknown(HoldingKind::Other, problem)],
                     newest_at: None,

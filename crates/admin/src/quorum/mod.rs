@@ -1,6 +1,6 @@
 //! The controllers' quorum, judged from all their responses together, with its cause and remedy in words.
 //!
-//! **Invariant:** pure. No controller's word makes it the leader: Java's, and ours before 0.5.0, go on claiming to
+//! **Invariant:** pure. No controller's word makes it the leader: Java's go on claiming to
 //! lead when they are alone. Every tool and the operator judge through [`Quorum::judge`].
 
 mod beliefs;

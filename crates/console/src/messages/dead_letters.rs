@@ -27,7 +27,7 @@ struct GroupCount<'a> {
     group: &'a str,
     /// Unknown for Java brokers.
     messages: Option<i64>,
-    /// Unknown for those and for earlier versions.
+    /// Unknown for those too.
     counts: Option<LetterCounts>,
 }
 

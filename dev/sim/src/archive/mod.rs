@@ -27,7 +27,7 @@ pub enum Bug {
     IgnoresRetention,
     /// An interrupted restore makes a new plan.
     PlansAgain,
-    /// The writer learns of the topics' retention only once the group may compact.
+    /// The writer learns of the topics' retention only once compaction begins.
     NoHoldForRetention,
     /// A successor compacts without its table of topics.
     CompactsWithoutTopics,

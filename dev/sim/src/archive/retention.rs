@@ -33,8 +33,8 @@ pub(super) struct Topics {
     owed_from: BTreeMap<&'static str, i64>,
     /// When a retention last changed.
     changed_at: i64,
-    /// Until then, a member runs an earlier release.
-    upgraded_at: i64,
+    /// Until then, masters take no step of compaction, so the log objects must stay.
+    compacts_from: i64,
     /// The master's volume is so small that forks reach the compacted part.
     is_eager: bool,
 }
@@ -45,7 +45,7 @@ impl Topics {
             millis: BTreeMap::from([("a", 4 * HOUR), ("b", HOUR)]),
             owed_from: BTreeMap::new(),
             changed_at: 0,
-            upgraded_at: now + if rng.one_in(3) { 4 * HOUR } else { 0 },
+            compacts_from: now + if rng.one_in(3) { 4 * HOUR } else { 0 },
             is_eager: rng.one_in(2),
         }
     }
@@ -89,6 +89,10 @@ impl Topics {
         self.millis.get(topic).map_or(now + 1, |it| now - it)
     }
 
+    pub(super) fn is_compaction_stalled(&self, now: i64) -> bool {
+        now < self.compacts_from
+    }
+
     /// What a master tells its writer.
     pub(super) fn retention(
         &self,
@@ -107,14 +111,14 @@ impl Topics {
             } else {
                 tenure.start
             },
-            may_compact: now >= self.upgraded_at,
             origin: None,
             sizes: SIZES,
         };
         if tenure.lineage.0.len() > 1 && bug == Some(Bug::CompactsWithoutTopics) {
             retention.topics.clear();
         }
-        (retention.may_compact || bug != Some(Bug::NoHoldForRetention)).then_some(retention)
+        (!self.is_compaction_stalled(now) || bug != Some(Bug::NoHoldForRetention))
+            .then_some(retention)
     }
 }
 

@@ -119,6 +119,9 @@ impl Uploader {
         let bucket = self.bucket.steadier();
         for _ in 0..STEPS_PER_ROUND {
             self.brief(writer);
+            if self.is_compaction_stalled() {
+                break;
+            }
             let now = if self.common.bug == Some(Bug::CompactsByWallClock) {
                 AgreedTime::assumed(HostClock::wall(self.common.now.get()))
             } else {
@@ -148,6 +151,11 @@ impl Uploader {
         };
         self.common.counts.borrow_mut().swept += swept as u64;
         Ok(())
+    }
+
+    fn is_compaction_stalled(&self) -> bool {
+        let topics = self.common.topics.borrow();
+        (topics.as_ref()).is_some_and(|it| it.is_compaction_stalled(self.common.now.get()))
     }
 
     fn brief(&self, writer: &mut Writer) {

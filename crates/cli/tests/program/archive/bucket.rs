@@ -159,7 +159,6 @@ impl Group {
         self.writer.note_retention(Retention {
             topics: BTreeMap::from([("orders".to_owned(), 365 * POLICY.window_millis)]),
             volume_start,
-            may_compact: true,
             ..Retention::default()
         });
     }

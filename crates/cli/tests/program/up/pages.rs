@@ -1,7 +1,7 @@
 //! The admin client against a broker whose listings take several pages.
 
 use super::{admin, runtime, text, up};
-use rmq_admin::{AdminClient, Extract, MetadataHashes, Outgoing, Part, SendTo};
+use rmq_admin::{AdminClient, Extract, MetadataHashes, Outgoing, Part, SendTo, SummaryParts};
 use rmq_net::{Client, ClientOptions};
 use rmq_protocol::body::{GroupConfigList, OtherReaders, SubscriptionGroupConfig, TopicConfig};
 use rmq_protocol::remoting::{Command, request_code, response_code};
@@ -94,7 +94,11 @@ fn listings_of_several_pages_are_read_whole() {
         fill(&admin, at, &reader).await;
         let lag = admin.group_lags_at(at).await.unwrap()["g0"];
         assert_eq!((lag.topics, lag.lag), (TOPICS, TOPICS as i64));
-        let mut groups = admin.activity_at(at).await.unwrap().groups;
+        let mut groups = admin
+            .summary_at(at, SummaryParts::All)
+            .await
+            .unwrap()
+            .groups;
         groups.retain(|it| it.name.starts_with('g'));
         assert_eq!((groups.len(), groups[0].topics.len()), (GROUPS, TOPICS));
         let progress = admin.progress_at(at, &reader, None).await.unwrap();

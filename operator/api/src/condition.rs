@@ -210,6 +210,8 @@ words! {
         DowngradeForbidden,
         /// VersionSupported: the operator does not know the version.
         UnknownVersion,
+        /// VersionSupported: the cluster runs or asks for a version below the oldest one that the operator runs.
+        VersionTooOld,
         /// StorageReady: a PVC lacks its labels, annotations or attributes class.
         SettingsPending,
         /// StorageReady: as asked.
@@ -228,8 +230,6 @@ words! {
         AuditOnly,
         /// Secured: the pods do not all have the requested settings yet.
         Transitioning,
-        /// Secured: the image has no TLS between servers.
-        UnsupportedImage,
         /// A Secret that is needed cannot be read, written or used.
         SecretUnavailable,
         /// Archived: every group uploads in time.
@@ -392,6 +392,7 @@ const READY: &[R] = &[
     R::RetentionNotConfirmed,
     R::ClusterNotFound,
     R::ClusterPaused,
+    R::VersionTooOld,
     R::NameConflict,
     R::NotGranted,
     R::NeedsController,
@@ -482,8 +483,14 @@ const CONFIG_APPLIED: &[R] = &[
     R::Pushing,
     R::Unreachable,
     R::InvalidSpec,
+    R::VersionTooOld,
 ];
-const VERSION_SUPPORTED: &[R] = &[R::Supported, R::DowngradeForbidden, R::UnknownVersion];
+const VERSION_SUPPORTED: &[R] = &[
+    R::Supported,
+    R::DowngradeForbidden,
+    R::UnknownVersion,
+    R::VersionTooOld,
+];
 const STORAGE_READY: &[R] = &[
     R::SettingsPending,
     R::AsRequested,
@@ -499,7 +506,6 @@ const SECURED: &[R] = &[
     R::Open,
     R::AuditOnly,
     R::Transitioning,
-    R::UnsupportedImage,
     R::SecretUnavailable,
 ];
 const ARCHIVED: &[R] = &[
@@ -575,6 +581,7 @@ const STALLED: &[R] = &[
     R::NotGranted,
     R::UnknownVersion,
     R::DowngradeForbidden,
+    R::VersionTooOld,
     R::RolloutPaused,
     R::Failing,
 ];

@@ -10,6 +10,8 @@ words! {
     EventReason {
         /// The manifest cannot be carried out as it is.
         InvalidSpec,
+        /// The version that the cluster runs or asks for is not supported.
+        VersionRefused,
         /// An object that was missing or changed by somebody else was put right.
         DriftCorrected,
         /// Live keys were sent to a broker or NameServer and read back.
@@ -157,6 +159,7 @@ impl EventReason {
     pub const fn kind(self) -> EventKind {
         match self {
             Self::InvalidSpec
+            | Self::VersionRefused
             | Self::ConfigRejected
             | Self::ZoneLossStopsGroup
             | Self::MemoryUnbounded

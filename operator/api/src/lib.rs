@@ -144,8 +144,8 @@ pub use topic::{
 };
 pub use user::{PasswordSecretRef, User, UserSpec, UserStatus, UserType};
 pub use validate::{
-    internal_tls_conflicts, is_downgrade, owned_broker_key, owned_name_server_key, validate,
-    validate_change,
+    OLDEST_VERSION, image_version, internal_tls_conflicts, is_downgrade, is_too_old,
+    owned_broker_key, owned_name_server_key, too_old_problem, validate, validate_change,
 };
 
 /// The API group of every kind.

@@ -9,6 +9,7 @@ mod claims;
 mod listeners;
 mod migrate;
 mod oidc;
+mod oldest;
 mod parts;
 mod security;
 mod unique;
@@ -23,6 +24,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 pub use change::{is_downgrade, validate_change};
+pub use oldest::{OLDEST_VERSION, image_version, is_too_old, too_old_problem};
 pub use security::internal_tls_conflicts;
 
 /// Everything that is wrong with `cluster`.

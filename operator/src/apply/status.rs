@@ -13,17 +13,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-/// A status gets these fields without any new field in its spec, so a CRD that was not upgraded yet may lack them.
-/// Each list has those of one release, as JSON pointers.
-const ADDED_FIELDS: [&[&str]; 2] = [
-    &[
-        "/pendingConfirmations",
-        "/confirmationRound",
-        "/givenUpArchives",
-    ],
-    &["/operatorLease", "/groups/existing"],
-];
-
 /// Writes status.
 pub struct StatusWriter {
     client: Client,
@@ -59,40 +48,15 @@ impl StatusWriter {
         let plain = |status: &S| {
             serde_json::to_value(status).expect("a status is plain JSON: its keys are texts")
         };
-        let old = old.map(plain);
-        let mut new = plain(status);
-        loop {
-            let written = self.write_json(object, old.as_ref(), &new).await;
-            match &written {
-                Err(ApplyError::Status {
-                    source: kube::Error::Api(refusal),
-                    ..
-                }) if drop_undeclared(&mut new, &refusal.message) => {}
-                _ => return written,
-            }
-        }
-    }
-
-    async fn write_json<K>(
-        &self,
-        object: &K,
-        old: Option<&Value>,
-        new: &Value,
-    ) -> Result<bool, ApplyError>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-            + Clone
-            + DeserializeOwned
-            + std::fmt::Debug,
-    {
-        if old == Some(new) {
+        let new = plain(status);
+        if old.map(plain).as_ref() == Some(&new) {
             return Ok(false);
         }
         let name = object.name_any();
         let kind = || K::kind(&()).into_owned();
         let api: Api<K> =
             Api::namespaced(self.client.clone(), &object.namespace().unwrap_or_default());
-        let body = body::<K>(object, &name, new);
+        let body = body::<K>(object, &name, &new);
         let params = PatchParams::apply(MANAGER_STATUS).force();
         let patch = Patch::Apply(&body);
         let call = api.patch_status(&name, &params, &patch);
@@ -110,21 +74,6 @@ impl StatusWriter {
             }),
         }
     }
-}
-
-/// Removes the fields of each release that a refusal names, and returns whether the status had any. Server-side apply
-/// names an undeclared field only in its message.
-fn drop_undeclared(status: &mut Value, refusal: &str) -> bool {
-    let is_named = |field: &&str| refusal.contains(&field.replace('/', "."));
-    let undeclared = ADDED_FIELDS
-        .into_iter()
-        .filter(|all| all.iter().any(is_named));
-    let mut has_dropped = false;
-    for (parent, name) in undeclared.flatten().filter_map(|it| it.rsplit_once('/')) {
-        let fields = status.pointer_mut(parent).and_then(Value::as_object_mut);
-        has_dropped |= fields.and_then(|it| it.remove(name)).is_some();
-    }
-    has_dropped
 }
 
 /// With the UID, so that a status is never written onto an object that took the place of another.

@@ -72,8 +72,8 @@ impl Build<'_> {
         keys
     }
 
-    /// Up to 0.4.0, the keys of [`Minimum`] needed a restart, so they are in the hash of running pods. Neither an
-    /// upgrade of the operator nor another `minInSync` may change it, so a hash stays if only that has changed.
+    /// The keys of [`Minimum`] need no restart, but they are in the hash of the pods of the last release. Neither
+    /// an upgrade of the operator nor another `minInSync` may change it, so a hash stays if only that has changed.
     pub(crate) fn broker_hash(&self, index: i32, facts: &GroupFacts) -> String {
         let mut keys = self.broker_keys(index, 0);
         keys.remove(ELECTION_PRIORITY);

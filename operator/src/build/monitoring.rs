@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 const RUNBOOKS: &str = "docs/kubernetes/runbooks.md";
 const SENDS: &str = "request_code=~\"send_message|send_message_v2|send_batch_message\"";
 
-/// The controllers that respond and know a leader. A lone leader before 0.5.0 goes on reporting that it leads, and a
-/// pod that is gone has no series at all, so alerts compare this count with the manifest.
+/// The controllers that respond and know a leader. A pod that is gone has no series at all, so alerts compare this
+/// count with the size of the quorum.
 const AGREEING: &str =
     "count(rocketmq_controller_leads{SELF} unless on (pod) rocketmq_ready{SELF} == 0)";
 
@@ -45,8 +45,6 @@ enum Condition {
 /// So no alert fires before only one part in this many is left.
 const LAST_PART: i64 = 8;
 const DAY_SECONDS: i64 = 86_400;
-/// The default of `diskSpaceCleanForciblyRatio`.
-const DEFAULT_LIMIT_PERCENT: u8 = 85;
 
 /// Name, condition, for how long, severity, and what it means.
 const ALERTS: [(&str, Condition, &str, &str, &str); 49] = [
@@ -60,12 +58,11 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 49] = [
     (
         "RocketMQNoControllerLeads",
         // The value is the number of controllers that respond. The leader knows how many of them vote, which is
-        // fewer than the manifest's while some are being added. A leader of 0.4.0 does not say.
+        // fewer than the manifest's while some are being added.
         While(
             "(count(rocketmq_controller_leads{SELF}) or 0 * count(up{SELF,pod=~\".+-controller-[0-9]+\"})) \
              unless (max(rocketmq_controller_leads{SELF}) == 1 and AGREEING * 2 > \
-             (max(rocketmq_controller_voters{SELF} and on (pod) rocketmq_controller_leads{SELF} == 1) \
-             or vector(CONTROLLERS)))",
+             max(rocketmq_controller_voters{SELF} and on (pod) rocketmq_controller_leads{SELF} == 1))",
         ),
         "1m",
         "critical",
@@ -491,7 +488,7 @@ const ALERTS: [(&str, Condition, &str, &str, &str); 49] = [
 impl Condition {
     /// A pod's series end and begin anew when its role label changes, so every expression looks past that label.
     /// A series that begins above zero has risen, although `increase` does not say so.
-    fn expression(self, build: &Build<'_>) -> String {
+    fn expression(self) -> String {
         match self {
             While(expression) => expression.to_owned(),
             Pod(metric, test) => {
@@ -515,21 +512,15 @@ impl Condition {
                     )
                 };
                 let used = of_pod("rocketmq_storage_disk_used_percent");
-                let reported = of_pod("rocketmq_storage_disk_limit_percent");
-                // Brokers of older releases report no limit.
-                let limit = format!("({reported} or 0 * {used} + {DEFAULT_LIMIT_PERCENT})");
+                let limit = of_pod("rocketmq_storage_disk_limit_percent");
                 format!(
                     "{used} > {limit} - {points} and ({used} > EXPANDS_AT or {used} >= {limit})"
                 )
             }
             Expiring(end, lifetime, days) => {
                 let (end, most) = (format!("{end}{{SELF}}"), days * DAY_SECONDS);
-                // Servers of older releases report no lifetime.
-                let asked = build.security().certificates;
-                let asked = i64::from(asked.validity_days.min(asked.ca_validity_days));
-                let assumed = (asked * DAY_SECONDS / LAST_PART).min(most);
                 let ahead = format!("clamp_max({lifetime}{{SELF}} / {LAST_PART}, {most})");
-                format!("min({end} - ({ahead} or 0 * {end} + {assumed})) - time() < 0")
+                format!("min({end} - {ahead}) - time() < 0")
             }
         }
     }
@@ -591,7 +582,7 @@ pub(super) fn rules(build: &Build<'_>, owner: &OwnerReference) -> Option<Object>
     let rules: Vec<Value> = ALERTS
         .iter()
         .map(|(name, condition, time, severity, text)| {
-            let expression = with_quorum(&condition.expression(build))
+            let expression = with_quorum(&condition.expression())
                 .replace("AGREEING", AGREEING)
                 .replace("SENDS", SENDS)
                 .replace("EXPANDS_AT", &expands_at)

@@ -1,4 +1,4 @@
-//! Pins the pod templates of manifests that are already in use, configuration hashes included.
+//! Pins the pod templates that the last release gives these manifests, configuration hashes included.
 //!
 //! **Invariant:** upgrading the operator restarts no pod. Kubernetes derives a revision from the whole template, so
 //! a new feature may change it only for manifests that ask for the feature. `cargo xtask generate` does not rewrite the

@@ -635,18 +635,6 @@ fn a_certificate_has_a_common_name_that_fits_and_is_one_of_its_names() {
 }
 
 #[test]
-fn without_a_reported_lifetime_the_expiry_alerts_follow_validity_days() {
-    let text = format!(
-        "{PLAIN}  monitoring: {{rules: true}}\n  security: {{certificates: {{validityDays: 8}}}}"
-    );
-    let rules = built(&text, Kind::PrometheusRule, "shop");
-    let rules = rules["spec"]["groups"][0]["rules"].as_array().unwrap();
-    let expressions = rules.iter().map(|rule| rule["expr"].as_str().unwrap());
-    let with_one_day = expressions.filter(|it| it.contains("certificate") && it.contains("86400)"));
-    assert_eq!(with_one_day.count(), 2);
-}
-
-#[test]
 fn the_alerts_on_a_filling_volume_wait_for_the_threshold_of_auto_expand() {
     let storage = "storage: {autoExpand: {thresholdPercent: 83, limit: 500Gi}}";
     let text = format!("{PLAIN}    {storage}\n  monitoring: {{rules: true}}");

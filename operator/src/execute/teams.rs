@@ -9,7 +9,7 @@ use crate::live::objects::ClusterHandle;
 use crate::live::teams::manager_of;
 use crate::model::{MarkKind, TeamMark};
 use crate::resources::outcome::Outcome;
-use crate::resources::user::{is_enabled, set_enabled, unless_unsupported};
+use crate::resources::user::{is_enabled, set_enabled};
 use crate::teams::{Declared as _, grants};
 use rmq_admin::{AdminClient, AskError};
 use rmq_operator_api::User;
@@ -34,7 +34,7 @@ async fn withdraw_at(
     let mut lost = marks_at(admin, &master).await?;
     lost.retain(|(_, mark)| is_lost(mark));
     let suspension = suspension(handle, prefix, &lost);
-    for user in unless_unsupported(admin.users_at(&master).await)? {
+    for user in admin.users_at(&master).await? {
         let name = user.username.as_str();
         if !name.starts_with(prefix)
             || !is_enabled(&user)

@@ -8,9 +8,7 @@ impl Case<'_> {
     pub(super) fn security_stage(&self, next: SecurityStage) -> Result<(), Refusal> {
         let seen = &self.observed.security;
         let current = seen.status.stage;
-        // An image without TLS ignores the stage that its pods have.
-        let falls_back = seen.keeps_plain_image() && next.links == LinkStage::Accept;
-        if next == current || seen.is_new || falls_back {
+        if next == current || seen.is_new {
             return Ok(());
         }
         let is_adjacent = |running: &SecurityStage| {

@@ -22,7 +22,7 @@ impl Case<'_> {
         )
     }
 
-    /// While its manifest is on hold, a cluster is only kept in service, or deleted.
+    /// While its manifest is on hold, a cluster is only kept in service or deleted, or stopped if it is too old.
     pub(super) fn manifest(&self) -> Result<(), Refusal> {
         if self.desired.is_let_go() || self.is_allowed_on_hold() {
             return Ok(());
@@ -37,6 +37,7 @@ impl Case<'_> {
         let security = &self.observed.security.status;
         // A valid manifest is on hold for its version, which says nothing against its other fields.
         let is_valid = !self.desired.faulty;
+        let is_too_old = self.desired.old_server.is_some();
         match self.step {
             Step::LabelPod { .. }
             | Step::RemoveFinalizer
@@ -47,8 +48,9 @@ impl Case<'_> {
                 | Upkeep::MarkScratchVolumes(_),
             ) => true,
             Step::SwitchOver { why, .. } => {
-                matches!(why, SwitchReason::NodeCloses | SwitchReason::DiskGoes)
+                !is_too_old && matches!(why, SwitchReason::NodeCloses | SwitchReason::DiskGoes)
             }
+            Step::Apply { .. } => self.desired.stops_old_servers(),
             Step::OpenGroup { group, ordinal } => {
                 let master = self.observed.groups.get(group).and_then(GroupSeen::master);
                 master.is_some_and(|master| master != *ordinal)
@@ -56,7 +58,7 @@ impl Case<'_> {
             Step::Upkeep(Upkeep::UpdateRoster { .. }) => is_valid,
             // The certificate of a running cluster must not expire.
             Step::ApplySecrets => is_valid || security.verified,
-            Step::SetSecurityStage(stage) => is_valid || *stage == security.stage,
+            Step::SetSecurityStage(stage) => (is_valid && !is_too_old) || *stage == security.stage,
             _ => false,
         }
     }

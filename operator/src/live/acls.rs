@@ -7,7 +7,6 @@ use super::objects::ClusterHandle;
 use super::teams;
 use crate::model::{MarkKind, TeamMark};
 use crate::resources::outcome::NotApplied;
-use crate::resources::user::unless_unsupported;
 use crate::security::accounts::acl;
 use crate::teams::acl::{Holder, MARK, Rights, Share, UserAcl};
 use crate::teams::{Declared, grants};
@@ -140,7 +139,7 @@ pub(crate) async fn marks_at(
     master: &str,
 ) -> Result<Vec<(String, TeamMark)>, AskError> {
     let mut marks = Vec::new();
-    for acl in unless_unsupported(admin.acls_containing_at(master, MARK).await)? {
+    for acl in admin.acls_containing_at(master, MARK).await? {
         if let Some(username) = acl.subject.strip_prefix("User:") {
             let of_user = UserAcl::new(acl.policies).marks.into_iter();
             marks.extend(of_user.map(|mark| (username.to_owned(), mark)));

@@ -22,4 +22,5 @@ pub(crate) mod servers;
 pub(crate) mod stand_in;
 pub(crate) mod teams;
 pub(crate) mod topics;
+pub(crate) mod versions;
 pub(crate) mod workloads;

@@ -6,14 +6,12 @@ use super::addresses::named;
 use super::objects::ClusterHandle;
 use super::secret::StoredSecret;
 use super::workloads::{is_of, is_over};
+use crate::build::Kind;
 use crate::build::labels::Component;
-use crate::build::{HTTP_PORT_NAME, Kind};
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt as _;
-use rmq_admin::has_certificate;
-use rmq_http::GetOptions;
 use rmq_net::tls::ClientTls;
 use rmq_net::{Client, ClientOptions, ClientSecurity};
 use rmq_operator_api::SecurityStage;
@@ -23,7 +21,7 @@ use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 
-const ROLES: [Component; 4] = [
+pub(super) const ROLES: [Component; 4] = [
     Component::NameServer,
     Component::Controller,
     Component::Broker,
@@ -131,27 +129,6 @@ impl<'a> Servers<'a> {
             response?;
         }
         Ok(count)
-    }
-
-    /// Whether a NameServer has ignored its TLS settings, as an image without TLS does. Silence is no evidence.
-    pub(crate) async fn image_lacks_tls(&self) -> bool {
-        let found = self
-            .ready_with_tls()
-            .find(|pod| is_of(pod, Component::NameServer));
-        let Some(address) = found.and_then(|pod| named(pod, HTTP_PORT_NAME).ok()) else {
-            return false;
-        };
-        let options = GetOptions {
-            timeout: DEADLINE,
-            body_bytes_max: 1 << 20,
-            tls: None,
-        };
-        let metrics = Box::pin(rmq_http::get(
-            &format!("http://{address}/metrics"),
-            &options,
-        ))
-        .await;
-        metrics.is_ok_and(|metrics| metrics.status.is_success() && !has_certificate(&metrics.body))
     }
 
     /// Makes the kubelets refresh the mounted Secrets now, as they do after any change to a pod. A failure only

@@ -10,8 +10,8 @@ impl GroupSeen {
         self.broker(ordinal).is_some_and(|it| it.has_dead_address)
     }
 
-    /// Whether nobody can reach the member, or an election needs it and it was started as a learner, or it refuses sends
-    /// by the minimum that it was started with. A replica that is in sync with a master does its part whatever it advertises.
+    /// Whether nobody can reach the member, or an election needs it and it was started as a learner.
+    /// A replica that is in sync with a master does its part whatever it advertises.
     pub(crate) fn is_cut_off(&self, pod: &PodSeen) -> bool {
         let Some(broker) = self.broker(pod.ordinal) else {
             return false;
@@ -22,8 +22,7 @@ impl GroupSeen {
         let in_sync = self.in_sync(pod.ordinal);
         if let Some(master) = sync.master {
             let follows = master != broker.broker_id && pod.ready && in_sync;
-            return (broker.has_dead_address && !follows)
-                || (master == broker.broker_id && self.refuses_by_old_minimum(pod.ordinal));
+            return broker.has_dead_address && !follows;
         }
         let newest = self
             .set

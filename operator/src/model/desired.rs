@@ -3,7 +3,7 @@
 //! **Invariant:** a function of the manifest, its annotations and the programs' key tables.
 
 use super::window::{self, Window};
-use super::{Change, Consent, GroupSeen, Storage};
+use super::{Change, Consent, GroupSeen, OldServer, Storage};
 use crate::build::archive::incarnation;
 use crate::build::migrate;
 use crate::spec::{archive_keys, ha_keys, migrate_keys};
@@ -36,6 +36,10 @@ pub struct Desired {
     pub operator_version: Option<String>,
     /// `status.version.current`: the version that ran everywhere last.
     pub last_version: Option<String>,
+    /// A server that is too old for the operator. While there is one, the cluster is left as it runs, or stopped.
+    pub old_server: Option<OldServer>,
+    /// Why the version or the image of the manifest is too old for the operator, if so.
+    pub old_manifest: Option<String>,
     /// Why its image cannot read the controllers' state, if that is known.
     pub unreadable_state: Option<String>,
     /// The manifest cannot be carried out: nothing else of it counts while the cluster stays.
@@ -302,6 +306,8 @@ impl Desired {
                 .status
                 .as_ref()
                 .and_then(|status| status.version.as_ref()?.current.clone()),
+            old_server: None,
+            old_manifest: None,
             unreadable_state: None,
             faulty: false,
             paused: cluster.is_paused(),
@@ -360,6 +366,12 @@ impl Desired {
     #[must_use]
     pub const fn is_let_go(&self) -> bool {
         self.deleting && !self.deletion_blocked
+    }
+
+    /// Whether the manifest stops a cluster that is too old, which is the only change that such a cluster gets.
+    #[must_use]
+    pub const fn stops_old_servers(&self) -> bool {
+        self.old_server.is_some() && self.hibernated && !self.faulty
     }
 
     /// Whether the NameServers' lists of expected groups are kept current.

@@ -5,7 +5,7 @@
 
 use super::{BrokerSeen, GroupSeen, GroupWanted, ObjectsState, PodSeen};
 use crate::build::config::LEARNER;
-use crate::spec::ha_keys::{HOLDERS, MIN_IN_SYNC};
+use crate::spec::ha_keys::MIN_IN_SYNC;
 
 /// Why a higher `minInSync` is not in force yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,16 +19,12 @@ pub(crate) enum RaiseWaits {
 impl BrokerSeen {
     /// The `minInSync` that it runs with.
     pub(crate) fn minimum(&self) -> Option<i32> {
-        self.number(MIN_IN_SYNC)
+        self.config.get(MIN_IN_SYNC)?.trim().parse().ok()
     }
 
     /// Whether it was started as a learner.
     pub(crate) fn learns(&self) -> bool {
         self.config.get(LEARNER).is_some_and(|is| is == "true")
-    }
-
-    fn number(&self, key: &str) -> Option<i32> {
-        self.config.get(key)?.trim().parse().ok()
     }
 }
 
@@ -72,32 +68,5 @@ impl GroupSeen {
     pub(crate) fn next_minimum(&self, wanted: &GroupWanted) -> i32 {
         let held = self.why_raise_waits(wanted).and(self.minimum);
         held.map_or(wanted.min_in_sync, |minimum| minimum.in_sync)
-    }
-
-    /// Whether member `ordinal` takes the minimum in force only by a restart, as brokers up to 0.4.0 do. To wait for
-    /// more holders than necessary is not worth one.
-    pub(crate) fn has_old_minimum(&self, ordinal: i32) -> bool {
-        let Some((broker, minimum)) = self.broker(ordinal).zip(self.minimum) else {
-            return false;
-        };
-        let rejects = |key: &str, value: i32| broker.rejected.get(key) == Some(&value.to_string());
-        let differs = broker.minimum().is_some_and(|has| has != minimum.in_sync);
-        let is_weaker = broker
-            .number(HOLDERS)
-            .is_some_and(|has| has < minimum.holders);
-        // One that cannot store a change would reject it after every restart.
-        broker.store.storage_fault.is_none()
-            && ((differs && rejects(MIN_IN_SYNC, minimum.in_sync))
-                || (is_weaker && rejects(HOLDERS, minimum.holders)))
-    }
-
-    /// Whether member `ordinal` refuses sends as master, and would accept them with the minimum in force.
-    pub(super) fn refuses_by_old_minimum(&self, ordinal: i32) -> bool {
-        let running = self.broker(ordinal).and_then(BrokerSeen::minimum);
-        let Some((running, minimum)) = running.zip(self.minimum) else {
-            return false;
-        };
-        let in_sync = 1 + self.others_in_sync(ordinal) as i32;
-        self.has_old_minimum(ordinal) && (minimum.in_sync..running).contains(&in_sync)
     }
 }

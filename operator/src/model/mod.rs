@@ -45,7 +45,8 @@ pub use desired::{
     ControllersWanted, Desired, ExpandWanted, GroupWanted, NameServersWanted, ReadsWanted,
     ScaleInWanted, UpdateWanted,
 };
-pub(crate) use hold::held;
+pub use hold::OldServer;
+pub(crate) use hold::{held, too_old};
 pub(crate) use marks::Marks;
 pub use marks::VolumeMark;
 pub use members::{candidates_now, members_now};

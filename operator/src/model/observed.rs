@@ -567,7 +567,6 @@ impl GroupSeen {
             .iter()
             .filter(|pod| Some(pod.ordinal) != master && pod.is_healthy() && !pod.node_closed)
             .filter(|pod| !pod.fence_asked && !self.is_hung(pod.ordinal))
-            .filter(|pod| !self.refuses_by_old_minimum(pod.ordinal))
             .filter(|pod| self.in_sync(pod.ordinal) && fits(pod))
             .min_by_key(|pod| {
                 let end = self

@@ -40,8 +40,6 @@ pub enum Obstacle {
     Lost(String),
     /// The same for the operator's CA, which a person may have replaced.
     LostCa(String),
-    /// The servers ignore their TLS settings.
-    UnsupportedImage,
     /// Servers or other objects have to catch up.
     Waiting(String),
 }
@@ -52,9 +50,6 @@ impl Obstacle {
     pub fn message(&self) -> &str {
         match self {
             Self::Secret(why) | Self::Lost(why) | Self::LostCa(why) | Self::Waiting(why) => why,
-            Self::UnsupportedImage => {
-                "the image supports neither TLS between servers nor access control: use a newer one"
-            }
         }
     }
 }
@@ -68,10 +63,11 @@ impl SecuritySeen {
     /// Whether the operator keeps the Secrets current. A mistake elsewhere in the manifest must not let the
     /// certificate of a running cluster expire.
     pub(crate) fn manages_secrets(&self, desired: &Desired) -> bool {
+        let is_applied = !desired.faulty && desired.old_server.is_none();
         self.uses_tls()
             && !desired.paused
             && !desired.is_let_go()
-            && (!desired.faulty || self.status.verified)
+            && (is_applied || self.status.verified)
     }
 
     /// The stage of the next rollout; none while the last one is incomplete.
@@ -94,12 +90,6 @@ impl SecuritySeen {
         }
     }
 
-    /// Whether the cluster runs without TLS because its image has none and its manifest asks for none.
-    #[must_use]
-    pub fn keeps_plain_image(&self) -> bool {
-        !self.requested && self.obstacle == Some(Obstacle::UnsupportedImage)
-    }
-
     /// Why the pods are not all at the final stage yet.
     #[must_use]
     pub fn transition(&self) -> Option<String> {
@@ -116,7 +106,6 @@ impl SecuritySeen {
     #[must_use]
     pub fn pending(&self) -> Option<String> {
         match &self.obstacle {
-            _ if self.keeps_plain_image() => None,
             Some(obstacle) => Some(obstacle.message().to_owned()),
             None => self.transition(),
         }

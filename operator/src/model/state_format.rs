@@ -49,9 +49,7 @@ impl StateFormats {
         self.images.drain(..surplus);
         let reported = reports.iter().filter_map(|report| report.state).max();
         self.format = if is_everybody {
-            // Releases that do not report it switch as soon as all of them can.
-            let common = reports.iter().map(|report| report.reads).min();
-            reported.or(common).unwrap_or(self.format)
+            reported.unwrap_or(self.format)
         } else {
             reported.unwrap_or_default().max(self.format)
         };

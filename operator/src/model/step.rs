@@ -75,8 +75,6 @@ pub enum RestartReason {
     VolumeGrows,
     /// It tells clients an address that is not its own any more.
     AddressChanged,
-    /// Its broker takes another `minInSync` only at its start.
-    MinimumChanged,
     /// It was created from the template that has halted the rollout.
     FallsBack,
 }
@@ -103,7 +101,6 @@ impl RestartReason {
             Self::Asked => "a user requested it",
             Self::VolumeGrows => "its volume grows only under a new pod",
             Self::AddressChanged => "it advertises an address that it no longer has",
-            Self::MinimumChanged => "its broker takes another minInSync only at its start",
             Self::FallsBack => "it cannot run with the template that has halted the rollout",
         }
     }

@@ -69,15 +69,13 @@ pub(crate) async fn add_handshakes(handle: ClusterHandle<'_>, seen: &mut Securit
     if matches!(seen.obstacle, Some(Obstacle::Secret(_))) || seen.loss().is_some() {
         return;
     }
-    // At `Accept` the image may still be any, so it is checked until the cluster moves on.
+    // At `Accept` no server depends on TLS yet, so it is checked until the cluster moves on.
     seen.status.verified &= seen.status.stage.links >= LinkStage::Dial;
     if seen.status.verified {
         return;
     }
     let servers = Servers::of(handle);
-    if servers.image_lacks_tls().await {
-        seen.obstacle = Some(Obstacle::UnsupportedImage);
-    } else if let Some(tls) = handle.context.admin.identity(&key(handle.cluster)) {
+    if let Some(tls) = handle.context.admin.identity(&key(handle.cluster)) {
         match servers.handshake(&tls).await {
             Ok(pods) => seen.status.verified = pods > 0,
             Err(why) => {

@@ -13,7 +13,7 @@ use futures::StreamExt as _;
 use rmq_admin::AdminClient;
 use std::collections::BTreeMap;
 
-/// Groups that are asked at the same time. Older brokers send whole tables.
+/// Groups that are asked at the same time. Each may send whole tables.
 const AT_ONCE: usize = 4;
 
 /// Gives one member of each group its `metadata`.

@@ -29,8 +29,12 @@ pub(crate) async fn read(
         .filter_map(|name| Some((name.clone(), brokers.index_of(name)?)))
         .collect();
     let status = handle.cluster.status.as_ref();
+    let unrecorded_formats = match desired.old_server {
+        Some(_) => None,
+        None => state_format::unrecorded(handle, observed).await,
+    };
     UpkeepSeen {
-        unrecorded_formats: state_format::unrecorded(handle, observed).await,
+        unrecorded_formats,
         claim_settings: claim_settings::read(handle, observed),
         rosters,
         roster_indexes,

@@ -36,8 +36,6 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
     }
     let why = if seen.has_dead_address(pod.ordinal) {
         RestartReason::AddressChanged
-    } else if seen.has_old_minimum(pod.ordinal) {
-        RestartReason::MinimumChanged
     } else {
         RestartReason::TemplateChanged
     };

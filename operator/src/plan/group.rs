@@ -169,11 +169,7 @@ fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWante
         keys.extend(changed_size(seen, broker));
         keys.extend(moves::copy_rate(seen, wanted, broker));
         keys.extend(super::placement::changed_keys(seen, ordinal, broker));
-        let refused = take_refused(&mut keys, broker);
-        if !refused.is_empty() {
-            let reason = format!("member {ordinal} rejects {}", refused.join(", "));
-            draft.wait(Component::Group(index), None, WaitKind::Config, &reason);
-        }
+        report_refused(draft, index, ordinal, broker, &mut keys);
         if !keys.is_empty() {
             draft.step(Step::PushBrokerConfig {
                 group: index,
@@ -184,7 +180,7 @@ fn push(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, wanted: &GroupWante
     }
 }
 
-/// The size of a group that was scaled after this broker started. Earlier releases do not have the key.
+/// The size of a group that was scaled after this broker started.
 fn changed_size(seen: &GroupSeen, broker: &BrokerSeen) -> Option<(String, String)> {
     let set = seen.set.as_ref().filter(|_| seen.sync.is_some())?;
     let (believed, size) = (
@@ -194,11 +190,14 @@ fn changed_size(seen: &GroupSeen, broker: &BrokerSeen) -> Option<(String, String
     (set.replicas > 0 && !same_value(believed, &size)).then(|| (EXPECTED_MEMBERS.to_owned(), size))
 }
 
-/// Takes out what the broker refused with this very value: it would refuse it again.
-pub(super) fn take_refused(
-    keys: &mut BTreeMap<String, String>,
+/// Takes out and reports what the broker refused with this very value: it would refuse it again.
+pub(super) fn report_refused(
+    draft: &mut Draft<'_>,
+    index: i32,
+    ordinal: i32,
     broker: &BrokerSeen,
-) -> Vec<String> {
+    keys: &mut BTreeMap<String, String>,
+) {
     let refused: Vec<String> = keys
         .iter()
         .filter(|(key, value)| broker.rejected.get(*key) == Some(value))
@@ -207,7 +206,10 @@ pub(super) fn take_refused(
     for key in &refused {
         keys.remove(key);
     }
-    refused
+    if !refused.is_empty() {
+        let reason = format!("member {ordinal} rejects {}", refused.join(", "));
+        draft.wait(Component::Group(index), None, WaitKind::Config, &reason);
+    }
 }
 
 /// Opens it; the guard looks at topics and consumer groups once more, right before.

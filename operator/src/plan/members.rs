@@ -79,10 +79,6 @@ fn successor<'a>(
         return Some((pod, SwitchReason::Asked));
     }
     let (found, why) = if !stays(master) {
-        if wanted.candidates() == 1 && seen.has_old_minimum(0) {
-            // It stands in while the only member that stays is restarted.
-            return None;
-        }
         let why = if master.ordinal < wanted.members {
             SwitchReason::Learns
         } else {

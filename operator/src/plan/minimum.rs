@@ -1,10 +1,9 @@
 //! Gives running members the minimum in force.
 //!
-//! **Invariant:** this comes before the group's other steps, so that none of them delays the end of an outage. A member
-//! that rejects the keys is restarted by the rollout, or at once if they keep its group from accepting sends.
+//! **Invariant:** this comes before the group's other steps, so that none of them delays the end of an outage.
 
 use super::Draft;
-use super::group::{take_refused, takes_changes};
+use super::group::{report_refused, takes_changes};
 use super::name_servers::different;
 use crate::model::{Component, GroupSeen, Step, WaitKind};
 
@@ -21,7 +20,7 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
         );
         draft.wait(Component::Group(index), None, WaitKind::Scaling, &reason);
     }
-    // A broker from before the controllers would refuse the keys.
+    // A broker that runs without controllers would refuse the keys.
     if seen.sync.is_none() {
         return;
     }
@@ -30,7 +29,7 @@ pub(super) fn plan(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen) {
     for (ordinal, broker) in members {
         let mut keys = different(&minimum.keys().into(), &broker.config);
         keys.retain(|key, _| broker.config.contains_key(key));
-        take_refused(&mut keys, broker);
+        report_refused(draft, index, ordinal, broker, &mut keys);
         if !keys.is_empty() && takes_changes(seen, ordinal) {
             draft.step(Step::PushBrokerConfig {
                 group: index,

@@ -30,7 +30,7 @@ fn listeners(seen: &GroupSeen, ordinal: i32, broker: &BrokerSeen) -> Option<Stri
     (broker.config.get(LISTENERS).map_or("", String::as_str) != wanted).then_some(wanted)
 }
 
-/// Earlier releases do not have the key. A member that is away causes no change.
+/// A member that is away causes no change.
 fn zones(seen: &GroupSeen, broker: &BrokerSeen) -> Option<String> {
     let has = broker.config.get(ZONES)?;
     // A broker reports them in the order of the ids, and what was sent is compared with that.

@@ -201,14 +201,10 @@ fn outdated_groups(observed: &Observed) -> impl Iterator<Item = i32> + '_ {
 
 pub(super) fn outdated(group: &GroupSeen) -> impl Iterator<Item = &PodSeen> {
     let revision = newest(group.set.as_ref());
-    group.pods.iter().filter(move |pod| {
-        pod.is_outdated(revision) || has_old_address(group, pod) || has_old_minimum(group, pod)
-    })
-}
-
-/// Whether a restart would give a broker the minimum that it rejects while it runs.
-fn has_old_minimum(group: &GroupSeen, pod: &PodSeen) -> bool {
-    group.objects == ObjectsState::Same && group.has_old_minimum(pod.ordinal)
+    group
+        .pods
+        .iter()
+        .filter(move |pod| pod.is_outdated(revision) || has_old_address(group, pod))
 }
 
 /// Whether a broker tells clients another address than its new file has: it reads that at its start.
@@ -516,7 +512,7 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
         return;
     }
     let leads = seen.master() == Some(pod.ordinal);
-    if leads && hands_over(draft, index, seen, pod) && !lost_its_balancer(observed, seen, pod) {
+    if leads && hands_over(draft, index, seen) && !lost_its_balancer(observed, seen, pod) {
         take_over(draft, index, seen, pod);
         return;
     }
@@ -531,8 +527,6 @@ fn group(draft: &mut Draft<'_>, index: i32, held: Option<&Wait>) {
     }
     let why = if has_old_address(seen, pod) {
         RestartReason::AddressChanged
-    } else if has_old_minimum(seen, pod) {
-        RestartReason::MinimumChanged
     } else {
         RestartReason::of(pod)
     };
@@ -590,21 +584,18 @@ pub(super) fn still_addressed(seen: &GroupSeen, ordinal: i32) -> Option<&'static
 }
 
 /// Whether another member takes the master's place before it restarts.
-fn hands_over(draft: &Draft<'_>, index: i32, seen: &GroupSeen, master: &PodSeen) -> bool {
+fn hands_over(draft: &Draft<'_>, index: i32, seen: &GroupSeen) -> bool {
     // A follower has no clients to spare, and a switchover needs routes.
     let Some(wanted) = draft.desired.groups.get(&index).filter(|_| !seen.follows()) else {
         return false;
     };
-    // Members that are to leave wait for the master's new minimum, so it cannot wait for them.
-    let mut leavers = seen.pods.iter().filter(|pod| pod.ordinal >= wanted.members);
-    let is_awaited = has_old_minimum(seen, master) && leavers.any(|pod| seen.in_sync(pod.ordinal));
-    is_awaited || (!draft.desired.update.master_in_place && wanted.has_heirs(seen))
+    !draft.desired.update.master_in_place && wanted.has_heirs(seen)
 }
 
 fn take_over(draft: &mut Draft<'_>, index: i32, seen: &GroupSeen, master: &PodSeen) {
     let revision = newest(seen.set.as_ref());
     let epoch = seen.sync.as_ref().map_or(0, |sync| sync.epoch);
-    let is_updated = |pod: &PodSeen| !pod.is_outdated(revision) && !has_old_minimum(seen, pod);
+    let is_updated = |pod: &PodSeen| !pod.is_outdated(revision);
     let is_rested = |pod: &PodSeen| {
         let slow_at = seen.left_for_slowness_at(pod.ordinal);
         slow_at.is_none_or(|at| draft.now.since(at) >= SLOWNESS_MILLIS)

@@ -29,18 +29,11 @@ pub(crate) fn stage(seen: &SecuritySeen, desired: &Desired) -> Option<Step> {
 }
 
 fn advance(seen: &SecuritySeen, desired: &Desired) -> Option<SecurityStage> {
-    if desired.faulty || !seen.manages_secrets(desired) {
+    if desired.faulty || desired.old_server.is_some() || !seen.manages_secrets(desired) {
         return None;
     }
     if seen.is_new {
         return Some(seen.target);
-    }
-    if seen.keeps_plain_image() {
-        // From here, a later rollout to an image with TLS works beside the old pods.
-        return Some(SecurityStage {
-            links: LinkStage::Accept,
-            ..SecurityStage::default()
-        });
     }
     let next = seen.next_stage()?;
     let is_supported = seen.status.verified || next.links == LinkStage::Accept;

@@ -8,7 +8,6 @@ use crate::live::masters::on_every_master;
 use crate::live::objects::ClusterHandle;
 use crate::live::teams;
 use crate::resources::outcome::{NotApplied, Outcome};
-use crate::resources::user::unless_unsupported;
 use crate::runtime::context::{Context, ReconcileError};
 use crate::teams::{AdmissionError, Declared};
 use rmq_operator_api::{AclPolicy, AclPolicyStatus};
@@ -90,7 +89,7 @@ pub(super) async fn write_rights(
     let write = |master: String| async move {
         if is_deleted
             && (rmq_auth::check_username(user).is_err()
-                || unless_unsupported(admin.user_at(&master, user).await)?.is_none())
+                || admin.user_at(&master, user).await?.is_none())
         {
             return Ok(());
         }

@@ -3,10 +3,11 @@
 //!
 //! **Invariant:** an object is applied to the brokers of groups that are there now; each look goes
 //! over all of them again, so that a group that comes later gets it too. Nothing is deleted on a
-//! broker without `deletionPolicy: Delete`, and nothing is written to one while its cluster is paused.
+//! broker without `deletionPolicy: Delete`, and nothing is written to one while its cluster is paused or too old.
 
 use crate::live::masters::undrained;
 use crate::live::objects::ClusterHandle;
+use crate::live::versions;
 use crate::model::{Change, Consent};
 use crate::runtime::context::Context;
 use crate::status::Truth;
@@ -46,6 +47,13 @@ pub(crate) fn paused(cluster: &RocketMQCluster) -> Option<(ConditionReason, Stri
         );
         (ConditionReason::ClusterPaused, text)
     })
+}
+
+/// What is said of an object while its cluster has servers that are too old. They might misread today's requests.
+pub(crate) fn too_old(handle: ClusterHandle<'_>) -> Option<(ConditionReason, String)> {
+    let server = versions::old_server(handle)?;
+    let text = format!("RocketMQCluster {}: {server}", handle.cluster.name_any());
+    Some((ConditionReason::VersionTooOld, text))
 }
 
 /// The groups that were asked.

@@ -133,8 +133,6 @@ impl BrokerResource for ConsumerGroup {
     ) -> Result<Vec<String>, String> {
         let scope = Scope::Cluster(cluster);
         let gone = target.admin.delete_group(name, true, true, &scope).await;
-        // Another object may name the same group a moment later.
-        target.context.group_tables.forget();
         match gone {
             Ok(gone) if gone.is_complete() => Ok(broker_object::names(&gone.brokers)),
             Ok(_) => Err("some brokers did not respond".to_owned()),

@@ -1,7 +1,7 @@
 //! The reconcile of every [`BrokerResource`]: find its cluster, apply or delete it, and report.
 //!
-//! **Invariant:** brokers are not written while their cluster is paused, nor for the younger of two objects with
-//! one name. Deleting an object deletes on brokers only with `deletionPolicy: Delete` and no other owner.
+//! **Invariant:** brokers are not written while their cluster is paused or too old, nor for the younger of two
+//! objects with one name. Deleting an object deletes on brokers only with `deletionPolicy: Delete` and no other owner.
 
 use super::broker_object::{self, AT_REST, BUSY};
 use crate::build::Kind;
@@ -9,7 +9,6 @@ use crate::live::declared::{Stored, objects, rank};
 use crate::live::objects::ClusterHandle;
 use crate::live::{masters, teams};
 use crate::resources::brokers::{Brokers, Host, Master};
-use crate::resources::group_tables::GroupTables;
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
 use crate::resources::quota::QuotaTables;
 use crate::runtime::context::{Context, ReconcileError};
@@ -38,10 +37,12 @@ impl<'a> Target<'a> {
     }
 
     async fn new(context: &'a Context, cluster: &'a RocketMQCluster) -> Result<Self, NotApplied> {
-        if let Some(why) = broker_object::paused(cluster) {
+        let handle = ClusterHandle { context, cluster };
+        let refusal = broker_object::paused(cluster).or_else(|| broker_object::too_old(handle));
+        if let Some(why) = refusal {
             return Err(why);
         }
-        let admin = ClusterHandle { context, cluster }.identified_admin().await;
+        let admin = handle.identified_admin().await;
         Ok(Self {
             context,
             cluster,
@@ -69,10 +70,6 @@ impl Brokers for Target<'_> {
 
     fn cluster_generation(&self) -> i64 {
         self.cluster.metadata.generation.unwrap_or_default()
-    }
-
-    fn group_tables(&self) -> &GroupTables {
-        &self.context.group_tables
     }
 
     fn quota_tables(&self) -> &QuotaTables {

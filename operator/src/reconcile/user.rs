@@ -16,7 +16,7 @@ use crate::live::teams;
 use crate::model::MarkKind;
 use crate::resources::outcome::{NotApplied, Outcome, invalid};
 use crate::resources::quota::QuotaWish;
-use crate::resources::user::{Account, unless_unsupported};
+use crate::resources::user::Account;
 use crate::runtime::context::{Context, ReconcileError};
 use crate::security::accounts::user_info;
 use crate::security::certificates::Files;
@@ -136,7 +136,7 @@ impl BrokerResource for User {
             if self.needs_grant() && teams::inventory(target.handle()).await.is_super_user(name) {
                 return Ok(());
             }
-            unless_unsupported(target.admin.delete_user_at(&master, name).await)
+            target.admin.delete_user_at(&master, name).await
         };
         on_every_master(target.handle(), delete)
             .await

@@ -1,6 +1,5 @@
 //! The brokers that objects are applied to: pods for the operator, and processes for `rocketmq up`.
 
-use super::group_tables::GroupTables;
 use super::quota::QuotaTables;
 use rmq_admin::AdminClient;
 use rmq_types::Timestamp;
@@ -21,9 +20,6 @@ pub trait Brokers: Sync {
 
     /// The generation of the cluster's manifest; 0 outside Kubernetes.
     fn cluster_generation(&self) -> i64;
-
-    /// The cache of the masters' consumer groups.
-    fn group_tables(&self) -> &GroupTables;
 
     /// The cache of the masters' quotas.
     fn quota_tables(&self) -> &QuotaTables;

@@ -8,7 +8,7 @@ use super::quota::QuotaWish;
 use super::retention::{Applied, RetentionWish};
 use super::{copied, lite};
 use kube::ResourceExt as _;
-use rmq_admin::{AskError, GroupChange, GroupMode, GroupPatience, RetryDelays};
+use rmq_admin::{AdminClient, AskError, GroupChange, GroupMode, GroupPatience, RetryDelays};
 use rmq_operator_api::keys::ANNOTATION_COPIED_ON;
 use rmq_operator_api::{ConsumeMode, ConsumerGroup, ManagedMode};
 use rmq_protocol::body::SubscriptionGroupConfig;
@@ -114,11 +114,7 @@ async fn at_draining(
     address: &str,
 ) -> Result<(), AskError> {
     let admin = brokers.admin();
-    let tables = brokers.group_tables();
-    if let Some(has) = tables
-        .current_group(admin, address, group.group_name())
-        .await?
-    {
+    if let Some(has) = read(admin, address, group.group_name()).await? {
         let wanted = consumption.apply(has.clone());
         if wanted != has {
             admin
@@ -134,9 +130,7 @@ async fn ensure_copy_exists(
     brokers: &dyn Brokers,
     address: &str,
 ) -> Result<(), String> {
-    let tables = brokers.group_tables();
-    let copy = tables.recent_group(brokers.admin(), address, group.group_name());
-    match copy.await {
+    match read(brokers.admin(), address, group.group_name()).await {
         Ok(Some(_)) => Ok(()),
         Ok(None) => Err(copied::DELETED.to_owned()),
         Err(error) => Err(error.to_string()),
@@ -161,20 +155,8 @@ async fn at_broker(
     address: &str,
 ) -> Result<bool, AskError> {
     let admin = brokers.admin();
-    let tables = brokers.group_tables();
     let name = group.group_name();
-    let recent = tables.recent_group(admin, address, name).await?;
-    if let Some(same) = settled(group, recent.as_ref()) {
-        return Ok(same);
-    }
-    if recent.is_none() && group.spec.managed == ManagedMode::Full {
-        let new = wanted(group, None);
-        admin.change_group_config(address, None, &new).await?;
-        tables.note(address, name.to_owned(), new);
-        return Ok(true);
-    }
-    // What was so a moment ago is too little to change anything.
-    let has = tables.current_group(admin, address, name).await?;
+    let has = read(admin, address, name).await?;
     if let Some(same) = settled(group, has.as_ref()) {
         return Ok(same);
     }
@@ -182,8 +164,19 @@ async fn at_broker(
     admin
         .change_group_config(address, has.as_ref(), &wanted)
         .await?;
-    let now = tables.current_group(admin, address, name).await?;
-    Ok(now == Some(wanted))
+    if has.is_none() && group.spec.managed == ManagedMode::Full {
+        return Ok(true);
+    }
+    Ok(read(admin, address, name).await? == Some(wanted))
+}
+
+/// The consumer group as one broker has it now.
+async fn read(
+    admin: &AdminClient,
+    address: &str,
+    name: &str,
+) -> Result<Option<SubscriptionGroupConfig>, AskError> {
+    Ok(admin.groups_including(address, &[name]).await?.remove(name))
 }
 
 /// Whether a broker has the group as it is written; none when it is to be sent there.

@@ -3,7 +3,7 @@
 //! **Invariant:** a quota is deleted only if the status records that the spec had one. So a quota that was set
 //! with the CLI stays while the object does not mention it.
 
-use super::group_tables::GroupTables;
+use super::recent_tables::RecentTables;
 use rmq_admin::{AdminClient, AskError, Quotas};
 use rmq_operator_api::{
     ByteRate, ConsumerGroup, ManagedMode, ManagedSetting, Topic, User, UserQuota,
@@ -11,7 +11,7 @@ use rmq_operator_api::{
 use rmq_protocol::body::{Quota, QuotaEntry, QuotaKind};
 
 /// The quotas that masters reported a moment ago.
-pub type QuotaTables = GroupTables<(QuotaKind, String), Quota>;
+pub type QuotaTables = RecentTables<(QuotaKind, String), Quota>;
 
 /// What a master should have.
 #[derive(Clone, Debug)]
@@ -109,11 +109,8 @@ impl QuotaWish {
         address: &str,
         tables: &QuotaTables,
     ) -> Result<Option<bool>, AskError> {
-        match tables.recent(address, admin.quotas_at(address)).await {
-            // A broker that does not know quotas has none to delete.
-            Err(error) if error.is_unsupported() && self.entry.quota.is_empty() => Ok(Some(true)),
-            recent => recent.map(|quotas| self.settled(&quotas)),
-        }
+        let quotas = tables.recent(address, admin.quotas_at(address)).await?;
+        Ok(self.settled(&quotas))
     }
 
     /// Whether a master has the quota; none when it is to be sent there.

@@ -2,7 +2,6 @@
 
 use rmq_admin::{AdminClient, AskError};
 use rmq_protocol::body::{PolicyInfo, UserInfo};
-use rmq_protocol::remoting::response_code::REQUEST_CODE_NOT_SUPPORTED;
 
 /// What the brokers should have of a user.
 #[derive(Clone, Copy)]
@@ -48,21 +47,13 @@ impl std::fmt::Debug for Account<'_> {
     }
 }
 
-/// A broker that does not know users has nothing to delete.
-pub(crate) fn unless_unsupported<T: Default>(result: Result<T, AskError>) -> Result<T, AskError> {
-    match result {
-        Err(error) if error.code() == Some(REQUEST_CODE_NOT_SUPPORTED) => Ok(T::default()),
-        other => other,
-    }
-}
-
 /// Disables the normal users that are meant on one master.
 pub async fn disable_at(
     admin: &AdminClient,
     master: String,
     is_meant: &impl Fn(&str) -> bool,
 ) -> Result<(), AskError> {
-    for user in unless_unsupported(admin.users_at(&master).await)? {
+    for user in admin.users_at(&master).await? {
         if is_meant(&user.username) && user.user_type.as_deref() != Some("Super") {
             set_enabled(admin, &master, &user.username, false).await?;
         }

@@ -79,7 +79,7 @@ apiVersion: rocketmq.rs/v1alpha1
 kind: RocketMQCluster
 metadata: {name: shop}
 spec:
-  version: 0.1.0
+  version: 0.5.0
   nameServer: {externalRef: ['127.0.0.1:1']}
   brokers: {groups: 2, replicasPerGroup: 0}
   scaleIn: {quietPeriod: 0s}
@@ -332,7 +332,7 @@ fn options() -> OperatorOptions {
         teams: Vec::new(),
         identity: "test".to_owned(),
         lease: None,
-        version: "0.1.0".to_owned(),
+        version: "0.6.0".to_owned(),
         nodes: false,
         concurrency: 1,
     }

@@ -14,7 +14,6 @@ use super::options::OperatorOptions;
 use super::scope::{Stores, Watched};
 use crate::apply::{Applied, ApplyError, Class, StatusWriter, Writer};
 use crate::build::{Kind, Object};
-use crate::resources::group_tables::GroupTables;
 use crate::resources::quota::QuotaTables;
 use crate::teams::inventory::Inventory;
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -47,7 +46,6 @@ pub(crate) struct Context {
     pub(crate) metrics: Metrics,
     pub(crate) options: Arc<OperatorOptions>,
     pub(crate) admin: AdminPool,
-    pub(crate) group_tables: GroupTables,
     pub(crate) quota_tables: QuotaTables,
     pub(crate) figures: Figures,
     /// The namespace of this scope's clusters; none for all.
@@ -77,7 +75,6 @@ impl Context {
             status: StatusWriter::new(client.clone()),
             events: Events::new(client.clone(), &options.identity),
             admin: AdminPool::default(),
-            group_tables: GroupTables::default(),
             quota_tables: QuotaTables::default(),
             figures: Figures::default(),
             namespace: None,

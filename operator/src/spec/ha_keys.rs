@@ -7,8 +7,8 @@ use rmq_operator_api::{AckPolicy, ReadFromReplicaSpec, ReadMode, RocketMQCluster
 
 /// The broker key that says how many members its group has. An election without earlier state waits for them.
 pub const EXPECTED_MEMBERS: &str = "expectedMembers";
-/// The environment variable with the same meaning. Brokers get the number this way at start, because earlier
-/// releases refuse a file with a key that they do not know.
+/// The environment variable with the same meaning. Brokers get the number this way at start, as the pod
+/// templates of the last release have it, which an upgrade of the operator must not change.
 pub const EXPECTED_MEMBERS_VARIABLE: &str = "ROCKETMQ_EXPECTED_MEMBERS";
 
 /// The broker key of `minInSync`.

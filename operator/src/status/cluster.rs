@@ -9,7 +9,7 @@ use super::{Facts, health, replication};
 use crate::build::{PROXY_PORT, PROXY_REMOTING_PORT};
 use crate::model::consent::Progress;
 use crate::model::units::{time, timestamp};
-use crate::model::{Answer, Component, GroupSeen, PodSeen, Wait, WaitKind};
+use crate::model::{Answer, Component, GroupSeen, PodSeen, Wait, WaitKind, too_old};
 use rmq_admin::{ClusterView, GroupView};
 use rmq_operator_api::{
     BrokerGroupStatus, ConditionReason as R, ConditionType as T, ControllersStatus, Endpoints,
@@ -60,7 +60,7 @@ pub fn cluster(facts: &Facts<'_>, members: &[BrokerGroupStatus]) -> RocketMQClus
         proxies: proxies(facts),
         groups: Some(groups(facts)),
         hidden_messages: hidden_messages(facts),
-        // An older CRD refuses a status with this field, so it appears only once it has something to say.
+        // A cluster that has never had TLS has nothing to report here.
         security: Some(facts.observed.security.status.clone()).filter(|now| {
             previous.security.is_some() || *now != rmq_operator_api::SecurityStatus::default()
         }),
@@ -122,30 +122,44 @@ fn conditions<'a>(
         let message = "the manifest cannot be applied; see the Ready condition";
         all.set(T::ConfigApplied, Truth::False, R::InvalidSpec, message);
     }
-    let mut set = |truth, reason, text: &str| all.set(T::VersionSupported, truth, reason, text);
-    match (&version.current, &version.target) {
-        (Some(current), Some(target)) if is_downgrade(current, target) => {
+    let (truth, reason, message) = version_supported(facts, version);
+    all.set(T::VersionSupported, truth, reason, &message);
+    if reason == R::VersionTooOld && facts.problems.is_empty() {
+        let message = "the manifest is not applied; see the VersionSupported condition";
+        all.set(T::ConfigApplied, Truth::Unknown, reason, message);
+    }
+    asked(facts, &mut all);
+    all
+}
+
+fn version_supported(facts: &Facts<'_>, version: &VersionStatus) -> (Truth, R, String) {
+    let target = &facts.desired.version;
+    let current = version.current.as_ref();
+    let newer = current.filter(|current| is_downgrade(current, target));
+    match (too_old(facts.desired), newer) {
+        (Some(message), _) if facts.desired.old_server.is_some() => {
+            (Truth::False, R::VersionTooOld, message)
+        }
+        (_, Some(current)) => {
             let message = format!(
                 "{target} is older than the running version {current} and may be unable to \
                      read its files"
             );
-            set(Truth::False, R::DowngradeForbidden, &message);
+            (Truth::False, R::DowngradeForbidden, message)
         }
-        (_, Some(target)) if is_downgrade(target, facts.operator_version) => {
+        _ if is_downgrade(target, facts.operator_version) => {
             let message = format!(
                 "{target} is newer than this operator, {}: upgrade the operator first",
                 facts.operator_version
             );
-            set(Truth::Unknown, R::UnknownVersion, &message);
+            (Truth::Unknown, R::UnknownVersion, message)
         }
-        _ => set(
-            Truth::True,
-            R::Supported,
-            "the operator supports this version",
-        ),
+        (Some(message), None) => (Truth::False, R::VersionTooOld, message),
+        (None, None) => {
+            let message = "the operator supports this version".to_owned();
+            (Truth::True, R::Supported, message)
+        }
     }
-    asked(facts, &mut all);
-    all
 }
 
 /// What the user asked for besides the cluster itself.

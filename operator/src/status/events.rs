@@ -119,6 +119,12 @@ pub fn of_change(
     if let Some(ready) = change(T::Ready).filter(|it| !is_planned_absence(it, after)) {
         of_ready(&ready, &mut add);
     }
+    if let Some(version) = change(T::VersionSupported)
+        && !version.is(R::Supported)
+        && !version.same_reason()
+    {
+        add(EventReason::VersionRefused, &version.after.message);
+    }
     asked(change, &mut add);
     if let Some(degraded) = change(T::Degraded) {
         of_degraded(&degraded, &mut add);

@@ -41,6 +41,7 @@ pub fn group(
         .iter()
         .map(|pod| MemberStatus {
             log: durability::log(facts, index, seen, pod),
+            version: version(seen, pod, previous),
             ..member(seen, wanted, pod, could_start)
         })
         .collect();
@@ -91,6 +92,18 @@ pub fn group(
         conditions: conditions(facts, index, seen, previous, generation),
     };
     durability::pace_log_ends(status, previous, facts.now)
+}
+
+/// A pinned image may be of another version than the pod's label says, so a broker's report outlasts its silence.
+fn version(seen: &GroupSeen, pod: &PodSeen, previous: &BrokerGroupStatus) -> Option<String> {
+    let reported = if let Some(broker) = seen.broker(pod.ordinal) {
+        broker.version.clone()
+    } else {
+        let mut members = previous.members.iter();
+        let before = members.find(|it| it.pod == pod.name && it.revision == pod.revision);
+        before.and_then(|member| member.version.clone())
+    };
+    reported.or_else(|| pod.version.clone())
 }
 
 /// The minimum in force. It follows the manifest only while that is carried out.
@@ -304,10 +317,7 @@ fn member(
         lag_millis: broker
             .and_then(|broker| said(seen, broker.broker_id))
             .map(|said| rounded_millis(said.lag_millis)),
-        // A pinned image may be of another version than the pod's label says.
-        version: broker
-            .and_then(|it| it.version.clone())
-            .or_else(|| pod.version.clone()),
+        version: None,
         commit: broker.and_then(|it| it.commit.clone()),
         revision: pod.revision.clone(),
         node: pod.node.clone(),

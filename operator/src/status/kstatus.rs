@@ -23,7 +23,7 @@ fn stalled(facts: &Facts<'_>, all: &Conditions<'_>) -> Option<(R, String)> {
     }
     if let Some(message) = held(facts.observed, facts.desired) {
         let reason = match all.why(T::VersionSupported)?.0 {
-            R::UnknownVersion => R::UnknownVersion,
+            reason @ (R::UnknownVersion | R::VersionTooOld) => reason,
             _ => R::DowngradeForbidden,
         };
         return Some((reason, message));

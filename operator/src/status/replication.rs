@@ -72,12 +72,10 @@ pub(super) fn too_few(facts: &Facts<'_>, index: i32, group: &GroupSeen) -> Optio
 /// What ends the outage of a group whose master `has` too few members in sync.
 fn remedy(facts: &Facts<'_>, group: &GroupSeen, has: usize) -> String {
     let is_lowered = group.minimum.is_some_and(|it| it.in_sync as usize <= has);
-    let remedy = if !is_lowered {
-        format!("restore a member, or lower replication.minInSync to {has} and accept fewer copies")
-    } else if group.master().is_some_and(|at| group.has_old_minimum(at)) {
-        "its master takes the lower minimum only when its pod restarts".to_owned()
-    } else {
+    let remedy = if is_lowered {
         "its master has yet to take the lower minimum".to_owned()
+    } else {
+        format!("restore a member, or lower replication.minInSync to {has} and accept fewer copies")
     };
     let paused = facts
         .desired

@@ -23,7 +23,6 @@ pub(super) fn condition(facts: &Facts<'_>, conditions: &mut Conditions<'_>) {
         (Some(Obstacle::Secret(why) | Obstacle::Lost(why) | Obstacle::LostCa(why)), _) => {
             (R::SecretUnavailable, why.as_str())
         }
-        (Some(image @ Obstacle::UnsupportedImage), _) => (R::UnsupportedImage, image.message()),
         (Some(Obstacle::Waiting(why)), Some(_)) | (None, Some(why)) => {
             (R::Transitioning, why.as_str())
         }

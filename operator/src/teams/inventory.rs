@@ -6,7 +6,6 @@
 use super::{AdmissionError, Declared, Ledger, Usage, usage};
 use crate::resources::brokers::Master;
 use crate::resources::outcome::Outcome;
-use crate::resources::user::unless_unsupported;
 use rmq_admin::{AdminClient, AskError, Extract};
 use rmq_operator_api::TeamGrant;
 use rmq_protocol::body::{QuotaKind, TopicConfig};
@@ -136,7 +135,7 @@ impl Inventory {
         if !has_users {
             return Ok(());
         }
-        let mut quotas = unless_unsupported(admin.quotas_at(master).await)?;
+        let mut quotas = admin.quotas_at(master).await?;
         for user in admin.users_at(master).await? {
             if user.user_type.as_deref() == Some("Super") {
                 reading.super_users.insert(user.username.clone());

@@ -16,6 +16,7 @@ RocketMQPodDown:
 RocketMQNoControllerLeads:
 - name: the first fault
   series:
+    rocketmq_controller_voters{$controller}: 3x13
     rocketmq_controller_leads{$controller}: 1x4 0x3 1x4
     rocketmq_controller_leads{$second}: "0x13"
     rocketmq_controller_leads{$third}: "0x13"
@@ -23,6 +24,7 @@ RocketMQNoControllerLeads:
   fires: [6]
 - name: two of three are down, and the last one still claims to lead
   series:
+    rocketmq_controller_voters{$controller}: 3x9
     rocketmq_controller_leads{$controller}: 1x9
     rocketmq_controller_leads{$second}: 0x2 stale
     rocketmq_controller_leads{$third}: 0x4 stale
@@ -33,6 +35,7 @@ RocketMQNoControllerLeads:
   fires: [6, 9]
 - name: two of three pods are gone, and the last one follows
   series:
+    rocketmq_controller_voters{$second}: 3x4 stale
     rocketmq_controller_leads{$controller}: "0x9"
     rocketmq_controller_leads{$second}: 1x4 stale
     rocketmq_controller_leads{$third}: 0x4 stale
@@ -40,6 +43,7 @@ RocketMQNoControllerLeads:
   fires: [6]
 - name: all links are cut, and the old leader still claims to lead
   series:
+    rocketmq_controller_voters{$controller}: 3x9
     rocketmq_controller_leads{$controller}: 1x9
     rocketmq_controller_leads{$second}: "0x9"
     rocketmq_controller_leads{$third}: "0x9"
@@ -49,6 +53,7 @@ RocketMQNoControllerLeads:
   fires: [6]
 - name: every controller is down
   series:
+    rocketmq_controller_voters{$controller}: 3x4 stale
     rocketmq_controller_leads{$controller}: 1x4 stale
     rocketmq_controller_leads{$second}: 0x4 stale
     up{$controller}: 1x4 0x4
@@ -372,10 +377,12 @@ RocketMQDiskNearlyFull:
     rocketmq_storage_disk_limit_percent{$master}: 90x9
   quiet: [2]
   fires: [4]
-- name: a change of role does not restart the wait of a broker that reports no limit
+- name: a change of role does not restart the wait
   series:
     rocketmq_storage_disk_used_percent{$master}: 70 83 stale
     rocketmq_storage_disk_used_percent{$demoted}: _x2 83x5
+    rocketmq_storage_disk_limit_percent{$master}: 85x1 stale
+    rocketmq_storage_disk_limit_percent{$demoted}: _x2 85x5
   quiet: [1]
   fires: [2]
 RocketMQMessagesAtRisk:
@@ -454,11 +461,6 @@ RocketMQCertificateEnds:
     rocketmq_proxy_certificate_lifetime_seconds{$proxy}: 691200x70
   quiet: [64]
   fires: [65]
-- name: an older server reports no lifetime
-  series:
-    rocketmq_proxy_certificate_end_timestamp_seconds{$proxy}: 1209870x70
-  quiet: [64]
-  fires: [65]
 RocketMQTlsCertificateExpiring:
 - name: a certificate for a year reaches the last 7 days
   series:
@@ -475,11 +477,6 @@ RocketMQTlsCertificateExpiring:
   series:
     rocketmq_tls_certificate_expiry_timestamp_seconds{$master,certificate="peer"}: 86670x70
     rocketmq_tls_certificate_lifetime_seconds{$master,certificate="peer"}: 691200x70
-  quiet: [64]
-  fires: [65]
-- name: an older server reports no lifetime
-  series:
-    rocketmq_tls_certificate_expiry_timestamp_seconds{$master,certificate="peer"}: 605070x70
   quiet: [64]
   fires: [65]
 RocketMQTlsReloadFailing:

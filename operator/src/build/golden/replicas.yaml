@@ -178,7 +178,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   annotations:
-    rocketmq.rs/applied-hash: 571d0860725afea8
+    rocketmq.rs/applied-hash: fd19779c2ba51190
   labels:
     app.kubernetes.io/managed-by: rmq-operator
     release: prometheus
@@ -219,8 +219,8 @@ spec:
         (max(rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"}) == 1 and
         count(rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"} unless on (pod)
         rocketmq_ready{namespace="mq",rocketmq_rs_cluster="shop"} == 0) * 2 >
-        (max(rocketmq_controller_voters{namespace="mq",rocketmq_rs_cluster="shop"} and on (pod)
-        rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"} == 1) or vector(3)))
+        max(rocketmq_controller_voters{namespace="mq",rocketmq_rs_cluster="shop"} and on (pod)
+        rocketmq_controller_leads{namespace="mq",rocketmq_rs_cluster="shop"} == 1))
       for: 1m
       labels:
         namespace: mq
@@ -525,18 +525,14 @@ spec:
         summary: "shop: the volume of {{ $labels.pod }} is {{ $value }}% full, near the level at which the broker deletes messages early or refuses sends: enlarge it"
       expr: >-
         max without (rocketmq_rs_role, storage_type, storage_medium)
-        (rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"}) > (max without
+        (rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"}) > max without
         (rocketmq_rs_role, storage_type, storage_medium)
-        (rocketmq_storage_disk_limit_percent{namespace="mq",rocketmq_rs_cluster="shop"}) or 0 * max without
+        (rocketmq_storage_disk_limit_percent{namespace="mq",rocketmq_rs_cluster="shop"}) - 3 and (max without
         (rocketmq_rs_role, storage_type, storage_medium)
-        (rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"}) + 85) - 3 and (max without (rocketmq_rs_role,
+        (rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"}) > 0 or max without (rocketmq_rs_role,
         storage_type, storage_medium)
-        (rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"}) > 0 or max without (rocketmq_rs_role, storage_type,
-        storage_medium)
-        (rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"}) >= (max without (rocketmq_rs_role, storage_type, storage_medium)
-        (rocketmq_storage_disk_limit_percent{namespace="mq",rocketmq_rs_cluster="shop"}) or 0
-        * max without (rocketmq_rs_role, storage_type, storage_medium)
-        (rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"}) + 85))
+        (rocketmq_storage_disk_used_percent{namespace="mq",rocketmq_rs_cluster="shop"}) >= max without (rocketmq_rs_role, storage_type, storage_medium)
+        (rocketmq_storage_disk_limit_percent{namespace="mq",rocketmq_rs_cluster="shop"}))
       for: 1m
       labels:
         namespace: mq
@@ -674,7 +670,7 @@ spec:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqcertificateends
         summary: "shop: the proxy certificate expires soon or has expired"
       expr: >-
-        min(rocketmq_proxy_certificate_end_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} - (clamp_max(rocketmq_proxy_certificate_lifetime_seconds{namespace="mq",rocketmq_rs_cluster="shop"} / 8, 1209600) or 0 * rocketmq_proxy_certificate_end_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} + 1209600)) - time() < 0
+        min(rocketmq_proxy_certificate_end_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} - clamp_max(rocketmq_proxy_certificate_lifetime_seconds{namespace="mq",rocketmq_rs_cluster="shop"} / 8, 1209600)) - time() < 0
       for: 1h
       labels:
         namespace: mq
@@ -685,7 +681,7 @@ spec:
         runbook_url: docs/kubernetes/runbooks.md#rocketmqtlscertificateexpiring
         summary: "shop: a certificate or CA that a server uses expires soon or has expired"
       expr: >-
-        min(rocketmq_tls_certificate_expiry_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} - (clamp_max(rocketmq_tls_certificate_lifetime_seconds{namespace="mq",rocketmq_rs_cluster="shop"} / 8, 604800) or 0 * rocketmq_tls_certificate_expiry_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} + 604800)) - time() < 0
+        min(rocketmq_tls_certificate_expiry_timestamp_seconds{namespace="mq",rocketmq_rs_cluster="shop"} - clamp_max(rocketmq_tls_certificate_lifetime_seconds{namespace="mq",rocketmq_rs_cluster="shop"} / 8, 604800)) - time() < 0
       for: 1h
       labels:
         namespace: mq

@@ -33,7 +33,7 @@ impl Dice {
         let replicas = self.pick(&[old.replicas, old.replicas, old.replicas, 0, 1, 2, 4]);
         let minimum = self.pick(&[old.min_in_sync, old.min_in_sync, 1, 1, 2, 3]);
         let ack = self.pick(&[AckPolicy::Quorum, AckPolicy::AllInSync, AckPolicy::Async]);
-        let image = self.pick(&["new-1", "new-2", "old-1", "old-2", BAD_IMAGE]);
+        let image = self.pick(&["new-1", "new-2", "new-3", "new-4", BAD_IMAGE]);
         Manifest {
             replicas,
             learners: self.pick(&[old.learners, old.learners, old.learners, old.learners, 0, 1]),
@@ -105,10 +105,9 @@ impl Run {
             let lowered = lowered.and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
             let takes_risk = dice.pick(&[false, true, true]);
             if let Some(min_in_sync) = lowered.filter(|_| takes_risk) {
-                if self.lower_to(min_in_sync)? {
-                    return Ok(());
-                }
-            } else if advice.contains("it has no master") && takes_risk && self.force_election() {
+                return self.lower_to(min_in_sync);
+            }
+            if advice.contains("it has no master") && takes_risk && self.force_election() {
                 self.story.push("an election is forced".to_owned());
             } else if !self.restore_a_member() {
                 break;
@@ -117,18 +116,14 @@ impl Run {
         Err(Violation::AdviceFailed)
     }
 
-    /// That alone must end the outage: at once, or by restarts of brokers of 0.4.0, which need an image that works.
-    fn lower_to(&mut self, min_in_sync: i32) -> Result<bool, Violation> {
-        let restarts = self.has_old_release();
+    /// That alone must end the outage, at once.
+    fn lower_to(&mut self, min_in_sync: i32) -> Verdict {
         self.edit(Manifest {
             min_in_sync,
             ..self.manifest
         });
-        let has_ended = self.until_writable(if restarts { PATIENCE } else { 2 })?;
-        if has_ended || (restarts && self.manifest.image == BAD_IMAGE) {
-            return Ok(has_ended);
-        }
-        Err(Violation::AdviceFailed)
+        let has_ended = self.until_writable(2)?;
+        has_ended.then_some(()).ok_or(Violation::AdviceFailed)
     }
 
     fn live(&mut self, seed: u64) -> Verdict {
@@ -173,7 +168,7 @@ fn violations(
     planted: Option<Planted>,
 ) -> impl Iterator<Item = (u64, Violation, Run)> {
     let shapes = [(1, 1), (1, 2), (2, 1), (2, 2), (2, 3), (4, 3)];
-    let starts = shapes.into_iter().cartesian_product(["new-1", "old-1"]);
+    let starts = shapes.into_iter().cartesian_product(["new-1", "new-3"]);
     let starts = starts.map(|((replicas, min_in_sync), image)| {
         Run::at_rest(Manifest {
             replicas,
@@ -231,7 +226,5 @@ fn the_simulation_catches_a_minimum_that_needs_a_restart() {
 #[test]
 fn the_simulation_catches_a_guard_that_judges_by_the_manifest() {
     let mut found = violations(0..200, Some(Planted::JudgesByManifest));
-    assert!(found.any(|(_, violation, run)| {
-        violation == Violation::EditStoppedSends && !run.has_old_release()
-    }));
+    assert!(found.any(|(_, violation, _)| violation == Violation::EditStoppedSends));
 }

@@ -138,6 +138,62 @@ fn a_version_that_cannot_follow_is_told_and_masters_are_looked_after() {
     }
 }
 
+fn with_old_server(spec: &str) -> Desired {
+    let mut desired = desired(spec);
+    desired.old_server = Some(crate::model::OldServer {
+        object: "pod a-broker-0-0".to_owned(),
+        version: "0.4.0".to_owned(),
+    });
+    desired
+}
+
+#[test]
+fn servers_that_are_too_old_get_no_switchover_and_their_labels_follow_a_failover() {
+    let (mut world, made) = running(THREE);
+    let next = with_old_server(OTHER);
+    close_node(&mut world, 0);
+    let (told, last) = pass_with(&mut world, &made, &next);
+    assert_eq!(told, Vec::<String>::new());
+    assert_eq!(last.waits.len(), 1, "{last:?}");
+    assert!(last.waits[0].reason.contains("runs 0.4.0"), "{last:?}");
+
+    let switchover = plan(&world.observed, &faulty(), world.now).steps;
+    assert_eq!(switchover[0].to_string(), MOVED);
+    let edits = plan(&world.observed, &desired(OTHER), world.now).steps;
+    for step in switchover.iter().chain(&edits) {
+        let refusal = guard::check(&world.observed, &next, step, &[]).unwrap_err();
+        assert_eq!(refusal.invariant, guard::Invariant::Manifest, "{refusal}");
+    }
+
+    let second = world.replication[&0].id(&world.observed.groups[&0], 1);
+    let now = world.now;
+    let controllers = world.replication.get_mut(&0).unwrap();
+    controllers.elect(Some(second), now);
+    pass_with(&mut world, &made, &next);
+    assert_eq!(
+        roles(&world),
+        [Some("replica"), Some("master"), Some("replica")]
+    );
+}
+
+#[test]
+fn a_valid_manifest_that_hibernates_stops_every_server_of_a_cluster_that_is_too_old() {
+    let (mut world, made) = running(THREE);
+    let mut asleep = with_old_server(&format!("{THREE}, operation: {{hibernated: true}}"));
+    asleep.faulty = true;
+    assert_eq!(pass_with(&mut world, &made, &asleep).1, Plan::default());
+    asleep.faulty = false;
+    let (steps, _) = pass(&mut world, &asleep, 4);
+    assert!(
+        steps.iter().all(|step| matches!(step, Step::Apply { .. })),
+        "{steps:?}"
+    );
+    let observed = &world.observed;
+    assert_eq!(observed.name_servers.pods, []);
+    assert_eq!(observed.controllers.pods, []);
+    assert_eq!(observed.groups[&0].pods, []);
+}
+
 #[test]
 fn a_cluster_whose_pods_are_all_away_takes_no_older_version_either() {
     let (mut world, mut awake) = running("brokers: {groups: 1}");

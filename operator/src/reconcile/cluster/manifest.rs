@@ -3,7 +3,8 @@
 use super::{layout, security};
 use crate::build::{Build, KeyClass, Names};
 use crate::live::objects::ClusterHandle;
-use crate::live::{migration, restore};
+use crate::live::servers::Servers;
+use crate::live::{migration, restore, versions};
 use crate::model::{Desired, Observed};
 use crate::observe::state_format;
 use crate::plan;
@@ -49,6 +50,8 @@ pub(crate) fn desired(handle: ClusterHandle<'_>) -> Desired {
         desired.name_servers.managed_defaults = defaults;
     }
     desired.operator_version = Some(handle.context.options.version.clone());
+    desired.old_server = versions::old_server(handle);
+    desired.old_manifest = versions::old_manifest(handle).map(|problem| problem.to_string());
     let formats = state_format::recorded(handle);
     desired.unreadable_state = formats.and_then(|formats| formats.refusal(&handle.build().image()));
     desired
@@ -107,12 +110,15 @@ pub(crate) fn problems(cluster: &RocketMQCluster, context: &Context) -> Vec<Prob
         cluster,
         site: &context.options.site,
     };
+    let handle = ClusterHandle { context, cluster };
+    // A cluster that exists is only on hold for its version: it may be serving, and it can be stopped.
+    problems.extend(versions::old_manifest(handle).filter(|_| Servers::of(handle).is_new()));
     problems.extend(too_few_node_ports(build));
-    problems.extend(layout::problem(ClusterHandle { context, cluster }));
+    problems.extend(layout::problem(handle));
     problems.extend(build.unmounted_folders());
     problems.extend(restore::problem(cluster));
-    problems.extend(migration::problem(ClusterHandle { context, cluster }));
-    let mut conflicts = security::problems(ClusterHandle { context, cluster });
+    problems.extend(migration::problem(handle));
+    let mut conflicts = security::problems(handle);
     conflicts.retain(|conflict| !problems.contains(conflict));
     problems.extend(conflicts);
     let mut add = |field: Field, said: Result<(), String>| {

@@ -20,6 +20,7 @@ mod target;
 use super::broker_object;
 use crate::build::labels::Component;
 use crate::build::{Kind, Names};
+use crate::live::objects::ClusterHandle;
 use crate::live::workloads::{is_of, is_over};
 use crate::runtime::context::{Context, ReconcileError};
 use crate::runtime::control::{Again, Reconcile};
@@ -119,6 +120,9 @@ async fn work(
 ) -> Result<Standing, ReconcileError> {
     let spec = &operation.spec;
     if !operation.has_started() {
+        if let Some((reason, why)) = broker_object::too_old(ClusterHandle { context, cluster }) {
+            return Ok(Standing::Failed(reason, why));
+        }
         let namespace = operation.namespace().unwrap_or_default();
         let mut pods = context.stores.pods.of_cluster(&namespace, &spec.cluster);
         let roles = [

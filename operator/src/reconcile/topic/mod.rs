@@ -194,7 +194,7 @@ async fn contents(
 ) -> Details {
     let mut details = Details::default();
     let archive = target.cluster.spec.archive.as_ref();
-    // Only for those who use retention: an older CRD refuses a status with this field.
+    // This costs a request to each broker group, so it is only for those who use retention.
     if topic.spec.retention.is_some() || archive.is_some_and(|spec| spec.retention.is_some()) {
         details.stored = retention::stored(&target.admin, holders, name).await;
     }

@@ -49,7 +49,7 @@ async fn a_roll_that_is_cut_off_after_any_write_comes_to_the_same_end() {
     let end = the_one_end(&world).await;
     for name in ["shop-broker-0-0", "shop-broker-1-0"] {
         let pod = &end.objects[&path(Kind::Pod, name)];
-        assert_eq!(pod["spec"]["containers"][0]["image"], "good:0.1.0");
+        assert_eq!(pod["spec"]["containers"][0]["image"], "good:0.5.0");
     }
 }
 

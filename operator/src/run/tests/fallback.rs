@@ -43,13 +43,13 @@ async fn a_lost_pod_returns_with_the_image_that_works_until_the_manifest_has_ano
     lose(&mut world, "shop-broker-0-0").await;
     lose(&mut world, LOST).await;
     assert_eq!(image(&world, LOST), working);
-    assert_eq!(image(&world, "shop-broker-0-0"), "bad:0.1.0");
+    assert_eq!(image(&world, "shop-broker-0-0"), "bad:0.5.0");
     assert_eq!(pass(&mut world, usize::MAX).await, [""; 0]);
 
     world.edit(&json!({"image": {"repository": "mended"}}));
     settle(&mut world).await;
     lose(&mut world, LOST).await;
-    assert_eq!(image(&world, LOST), "mended:0.1.0");
+    assert_eq!(image(&world, LOST), "mended:0.5.0");
     let set = &world.objects[&path(Kind::StatefulSet, "shop-broker-1")];
     assert_eq!(
         set["metadata"]["annotations"].get(ANNOTATION_FALLBACK),

@@ -30,7 +30,7 @@ async fn a_version_that_cannot_follow_the_one_that_runs_is_told_instead_of_a_pla
         "{found:?}"
     );
     let labels = json!({
-        "rocketmq.rs/cluster": "shop", "rocketmq.rs/group": "0", "app.kubernetes.io/version": "0.2.0",
+        "rocketmq.rs/cluster": "shop", "rocketmq.rs/group": "0", "app.kubernetes.io/version": "0.6.0",
     });
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod",
@@ -41,7 +41,7 @@ async fn a_version_that_cannot_follow_the_one_that_runs_is_told_instead_of_a_pla
     let found = foretold(&mut world).await;
     let why = found.held.as_deref().unwrap_or_default();
     assert!(
-        why.contains("0.1.0 is older than the running version 0.2.0"),
+        why.contains("0.5.0 is older than the running version 0.6.0"),
         "{found:?}"
     );
     assert!(found.changes.is_empty(), "{found:?}");

@@ -17,7 +17,7 @@ fn say(scene: &mut Scene, index: usize, phase: &str) {
     says.insert(CUT_OVER, json!({"phase": "Draining"}).to_string());
     says.insert(
         GET_BROKER_RUNTIME_INFO,
-        json!({"table": {"rmqVersion": "0.1.0"}}).to_string(),
+        json!({"table": {"rmqVersion": "0.5.0"}}).to_string(),
     );
 }
 

@@ -39,7 +39,7 @@ fn put_deleted(server: &ApiServer) {
             json!({"cluster": "shop", "clusterNamespace": "mq", "deletionPolicy": "Delete"});
         if object.contains("clusters") {
             finalizer = FINALIZER_CLUSTER;
-            spec = json!({"version": "0.1.0", "deletionPolicy": {"protect": true}});
+            spec = json!({"version": "0.5.0", "deletionPolicy": {"protect": true}});
         }
         let metadata =
             json!({"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [finalizer]});

@@ -268,7 +268,7 @@ async fn a_catalog_is_found_when_it_comes_later_and_is_no_fault_while_it_cannot_
     operators(&server, 1, async {
         sleep(Duration::from_mins(1)).await;
         assert_eq!(phase(), "Invalid");
-        let images = json!({"data": {"0.1.0": "registry:5000/mq:7"}});
+        let images = json!({"data": {"0.5.0": "registry:5000/mq:7"}});
         server.put("/api/v1/namespaces/mq/configmaps/images", images);
         let made = async {
             while set().is_none() {

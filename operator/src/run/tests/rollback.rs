@@ -9,8 +9,16 @@ use tokio::task::JoinSet;
 
 const CONTROLLER: &str = "shop-controller-0";
 
-/// The newest format that a controller reads, and that of its state. Older releases report neither.
-type Formats = (Option<u32>, Option<u32>);
+/// What a controller reports.
+#[derive(Clone, Copy, Debug)]
+struct Formats {
+    /// The newest format that it reads.
+    reads: u32,
+    /// The format of its state.
+    state: u32,
+}
+
+const FORMAT_2: Formats = Formats { reads: 2, state: 2 };
 
 /// Runs the controllers of `old`, then those of `new`, then asks for `old` again. Returns the world afterwards.
 async fn roll_back(old: Formats, new: Formats) -> World {
@@ -19,17 +27,14 @@ async fn roll_back(old: Formats, new: Formats) -> World {
     let formats = Arc::new(Mutex::new(old));
     let reported = Arc::clone(&formats);
     let reply: Reply = Arc::new(move |request| {
-        let mut done = Command::success(request.opaque);
+        let done = Command::success(request.opaque);
         if request.code != code::CONTROLLER_GET_METADATA_INFO {
             return done.with_body("{}");
         }
-        let (reads, state) = *reported.lock().unwrap();
-        for (field, format) in [("rmqFormat", reads), ("rmqStateFormat", state)] {
-            if let Some(format) = format {
-                done = done.with_ext(field, format.to_string());
-            }
-        }
-        done.with_ext("isLeader", "false")
+        let Formats { reads, state } = *reported.lock().unwrap();
+        done.with_ext("rmqFormat", reads.to_string())
+            .with_ext("rmqStateFormat", state.to_string())
+            .with_ext("isLeader", "false")
     });
     let mut controller = JoinSet::new();
     controller.spawn(listen(socket, reply));
@@ -65,28 +70,19 @@ fn image(world: &World) -> &Value {
 
 #[tokio::test]
 async fn controllers_do_not_go_back_to_an_image_that_cannot_read_their_state() {
-    for (old, new) in [
-        ((None, None), (Some(2), Some(2))),
-        ((None, None), (Some(2), None)),
-        ((Some(2), Some(2)), (Some(3), Some(3))),
-    ] {
-        let mut world = roll_back(old, new).await;
-        assert_eq!(image(&world), "rocketmq:new", "{old:?} {new:?}");
-        let status = world.objects[&path(Kind::RocketMQCluster, "shop")]["status"].to_string();
-        assert!(status.contains("rocketmq:old cannot read"), "{status}");
-        world.edit(&json!({"image": {"tag": "newer"}}));
-        to_rest(&mut world).await;
-        assert_eq!(image(&world), "rocketmq:newer");
-    }
+    let mut world = roll_back(FORMAT_2, Formats { reads: 3, state: 3 }).await;
+    assert_eq!(image(&world), "rocketmq:new");
+    let status = world.objects[&path(Kind::RocketMQCluster, "shop")]["status"].to_string();
+    assert!(status.contains("rocketmq:old cannot read"), "{status}");
+    world.edit(&json!({"image": {"tag": "newer"}}));
+    to_rest(&mut world).await;
+    assert_eq!(image(&world), "rocketmq:newer");
 }
 
 #[tokio::test]
 async fn the_way_back_is_open_until_the_state_has_changed_its_format() {
-    for (old, new) in [
-        ((None, None), (Some(2), Some(1))),
-        ((Some(2), None), (Some(2), Some(2))),
-    ] {
-        let world = roll_back(old, new).await;
-        assert_eq!(image(&world), "rocketmq:old", "{old:?} {new:?}");
+    for new in [FORMAT_2, Formats { reads: 3, state: 2 }] {
+        let world = roll_back(FORMAT_2, new).await;
+        assert_eq!(image(&world), "rocketmq:old", "{new:?}");
     }
 }

@@ -77,15 +77,13 @@ async fn respond(listener: TcpListener, acceptor: Acceptor) {
 
 struct Rig {
     world: World,
-    image_has_tls: bool,
     servers: JoinSet<()>,
 }
 
 impl Rig {
-    async fn start(security: &Value, image_has_tls: bool) -> Self {
+    async fn start(security: &Value) -> Self {
         let mut rig = Self {
             world: world(security),
-            image_has_tls,
             servers: JoinSet::new(),
         };
         rig.settle().await;
@@ -121,16 +119,11 @@ impl Rig {
     /// Gives the pod the current template and certificates, and lets the operator react.
     async fn roll(&mut self) -> SecuritySeen {
         let dir = tempfile::tempdir().unwrap();
-        let http = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let remoting = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let ports = [("http-metrics", &http), ("remoting", &remoting)].map(|(name, socket)| json!({"name": name, "containerPort": socket.local_addr().unwrap().port()}));
-        let mut metrics = "";
-        if self.image_has_tls
-            && self
-                .world
-                .objects
-                .contains_key(&path(Kind::Secret, "shop-peer-tls"))
-        {
+        let port = remoting.local_addr().unwrap().port();
+        let ports = json!([{"name": "remoting", "containerPort": port}]);
+        let peer_tls = path(Kind::Secret, "shop-peer-tls");
+        if self.world.objects.contains_key(&peer_tls) {
             for (name, text) in secret(&self.world, "shop-peer-tls") {
                 std::fs::write(dir.path().join(name), text).unwrap();
             }
@@ -144,14 +137,7 @@ impl Rig {
             };
             let acceptor = Tls::open(&settings).unwrap().acceptor(Protocol::Remoting);
             self.servers.spawn(respond(remoting, acceptor.unwrap()));
-            metrics = "rocketmq_tls_certificate_expiry_timestamp_seconds 1";
         }
-        let router = axum::Router::new().fallback(move || async move { metrics });
-        self.servers.spawn(rmq_http::serve(
-            http,
-            router,
-            rmq_http::ServeOptions::default(),
-        ));
         let at = path(Kind::Pod, "shop-namesrv-0");
         self.world.delete(&at);
         make_pods(&mut self.world);
@@ -209,7 +195,7 @@ async fn a_cluster_of_an_earlier_operator_gets_only_a_new_status() {
 
 #[tokio::test]
 async fn each_stage_waits_for_its_rollout_and_enforcement_for_the_declared_users() {
-    let mut rig = Rig::start(&json!({"internalTls": false}), true).await;
+    let mut rig = Rig::start(&json!({"internalTls": false})).await;
     let user = json!({"metadata": {"name": "app"}, "spec": {"cluster": "shop"}});
     rig.world.put(&path(Kind::User, "app"), user);
     rig.world
@@ -239,28 +225,8 @@ async fn each_stage_waits_for_its_rollout_and_enforcement_for_the_declared_users
 }
 
 #[tokio::test]
-async fn an_image_without_tls_runs_plain_only_by_default_and_is_secured_after_its_upgrade() {
-    let mut rig = Rig::start(&Value::Null, false).await;
-    let seen = rig.roll().await;
-    assert_eq!(
-        (seen.status.stage.links, seen.pending()),
-        (LinkStage::Accept, None)
-    );
-    rig.image_has_tls = true;
-    assert_eq!(rig.roll().await.status.stage.links, LinkStage::Dial);
-    rig.image_has_tls = false;
-    assert_eq!(rig.roll().await.status.stage.links, LinkStage::Require);
-
-    let seen = Rig::start(&json!({}), false).await.settle().await;
-    assert_eq!(
-        (seen.status.stage.links, seen.obstacle),
-        (LinkStage::Require, Some(Obstacle::UnsupportedImage))
-    );
-}
-
-#[tokio::test]
 async fn a_rotation_of_the_ca_waits_for_the_overlap_and_twice_for_the_servers() {
-    let mut rig = Rig::start(&json!({}), true).await;
+    let mut rig = Rig::start(&json!({})).await;
     let old = rig.certificate();
     rig.rotate_ca();
     let seen = rig.settle().await;
@@ -290,7 +256,7 @@ async fn a_rotation_of_the_ca_waits_for_the_overlap_and_twice_for_the_servers() 
 
 #[tokio::test]
 async fn a_running_cluster_moves_to_an_issuer_once_cert_manager_has_issued_what_it_asked_for() {
-    let mut rig = Rig::start(&json!({}), true).await;
+    let mut rig = Rig::start(&json!({})).await;
     let certificates =
         json!({"issuerRef": {"name": "corp"}, "caOverlap": "0s", "extraNames": ["192.0.2.1"]});
     rig.world
@@ -321,7 +287,7 @@ async fn a_running_cluster_moves_to_an_issuer_once_cert_manager_has_issued_what_
 
 #[tokio::test]
 async fn the_key_of_the_stored_passwords_outlives_the_cluster_and_is_never_replaced() {
-    let mut rig = Rig::start(&json!({"accessControl": "Enforced"}), true).await;
+    let mut rig = Rig::start(&json!({"accessControl": "Enforced"})).await;
     let at = path(Kind::Secret, "shop-users-key");
     assert_eq!(
         rig.world.objects[&at]["metadata"]["ownerReferences"],

@@ -132,7 +132,7 @@ pub(crate) async fn start(
     let cluster = json!({
         "apiVersion": "rocketmq.rs/v1alpha1", "kind": "RocketMQCluster",
         "spec": {
-            "version": "0.1.0", "nameServer": {"externalRef": [address]},
+            "version": "0.5.0", "nameServer": {"externalRef": [address]},
             "brokers": {"groups": 1, "replicasPerGroup": 0}, "teams": teams,
         },
         "status": {"security": {"stage": {"accessControl": "Enforced"}}, "teams": teams},

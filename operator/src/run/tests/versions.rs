@@ -1,4 +1,6 @@
-//! An operator that is upgraded under a cluster of the earlier version.
+//! An operator that is upgraded under a cluster of the last release, or of an earlier one.
+
+mod too_old;
 
 use super::*;
 
@@ -32,10 +34,20 @@ fn status(world: &World) -> &Value {
     &world.objects[&path(Kind::RocketMQCluster, "shop")]["status"]
 }
 
-fn version_reason(world: &World) -> &Value {
+fn condition<'a>(world: &'a World, kind: &str) -> &'a Value {
     let mut conditions = status(world)["conditions"].as_array().unwrap().iter();
-    let found = conditions.find(|it| it["type"] == "VersionSupported");
-    &found.unwrap()["reason"]
+    let found = conditions.find(|it| it["type"] == kind);
+    found.unwrap_or(&Value::Null)
+}
+
+fn version_reason(world: &World) -> &Value {
+    &condition(world, "VersionSupported")["reason"]
+}
+
+/// Deletes the pods whose names begin so. Their StatefulSets then create them again, unless they are stopped.
+fn end_pods(world: &mut World, name: &str) {
+    let prefix = path(Kind::Pod, name);
+    world.objects.retain(|at, _| !at.starts_with(&prefix));
 }
 
 fn images(world: &World) -> [&Value; 2] {
@@ -48,25 +60,47 @@ fn images(world: &World) -> [&Value; 2] {
 #[tokio::test]
 async fn an_upgraded_operator_writes_nothing_but_the_status_of_an_earlier_cluster() {
     let mut world = World::new();
-    to_rest_under(&mut world, "0.1.0").await;
-    let writes = to_rest_under(&mut world, "0.2.0").await;
+    to_rest_under(&mut world, "0.5.0").await;
+    let writes = to_rest_under(&mut world, "0.6.0").await;
     let others = writes.iter().filter(|path| !path.ends_with("/status"));
     assert_eq!(others.count(), 0, "{writes:?}");
-    assert_eq!(status(&world)["operatorVersion"], "0.2.0");
-    assert_eq!(status(&world)["version"]["current"], "0.1.0");
+    assert_eq!(status(&world)["operatorVersion"], "0.6.0");
+    assert_eq!(status(&world)["version"]["current"], "0.5.0");
     assert_eq!(version_reason(&world), "Supported");
-    assert_eq!(images(&world), ["rocketmq:0.1.0"; 2]);
+    assert_eq!(images(&world), ["rocketmq:0.5.0"; 2]);
 }
 
 #[tokio::test]
 async fn a_new_version_reaches_the_pod_templates_once_the_operator_has_it_too() {
     let mut world = World::new();
-    to_rest_under(&mut world, "0.1.0").await;
-    world.edit(&json!({"version": "0.2.0"}));
-    to_rest_under(&mut world, "0.1.0").await;
+    to_rest_under(&mut world, "0.5.0").await;
+    world.edit(&json!({"version": "0.6.0"}));
+    to_rest_under(&mut world, "0.5.0").await;
     assert_eq!(version_reason(&world), "UnknownVersion");
-    assert_eq!(images(&world), ["rocketmq:0.1.0"; 2]);
-    to_rest_under(&mut world, "0.2.0").await;
+    assert_eq!(images(&world), ["rocketmq:0.5.0"; 2]);
+    to_rest_under(&mut world, "0.6.0").await;
     assert_eq!(version_reason(&world), "Supported");
-    assert_eq!(images(&world), ["rocketmq:0.2.0"; 2]);
+    assert_eq!(images(&world), ["rocketmq:0.6.0"; 2]);
+}
+
+#[tokio::test]
+async fn a_cluster_goes_back_to_the_last_release_by_its_image_and_no_further() {
+    let mut world = World::new();
+    world.edit(&json!({"version": "0.6.0"}));
+    to_rest_under(&mut world, "0.6.0").await;
+    world.edit(&json!({"image": {"tag": "0.4.0"}}));
+    to_rest_under(&mut world, "0.6.0").await;
+    assert_eq!(version_reason(&world), "VersionTooOld");
+    assert_eq!(images(&world), ["rocketmq:0.6.0"; 2]);
+
+    world.edit(&json!({"image": {"tag": "0.5.0"}}));
+    to_rest_under(&mut world, "0.6.0").await;
+    assert_eq!(images(&world), ["rocketmq:0.5.0"; 2]);
+    end_pods(&mut world, "shop");
+    to_rest_under(&mut world, "0.6.0").await;
+    assert_eq!(version_reason(&world), "Supported");
+
+    world.edit(&json!({"image": null}));
+    to_rest_under(&mut world, "0.6.0").await;
+    assert_eq!(images(&world), ["rocketmq:0.6.0"; 2]);
 }

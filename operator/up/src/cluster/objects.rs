@@ -7,7 +7,6 @@ use super::{LocalCluster, holdings};
 use kube::Resource;
 use rmq_admin::{AdminClient, OrderPhase, TargetError};
 use rmq_operator::resources::brokers::{Brokers, Host, Master};
-use rmq_operator::resources::group_tables::GroupTables;
 use rmq_operator::resources::outcome::Outcome;
 use rmq_operator::resources::quota::{QuotaTables, QuotaWish};
 use rmq_operator::resources::topic::{self, Placed};
@@ -89,7 +88,6 @@ impl LocalCluster {
         Ok(LocalBrokers {
             admin: self.admin(),
             hosts: (0..).zip(self.plan.groups()).map(host).collect(),
-            group_tables: GroupTables::default(),
             quota_tables: QuotaTables::default(),
             retry_until: Instant::now() + RETRY_FOR,
         })
@@ -100,7 +98,6 @@ impl LocalCluster {
 struct LocalBrokers {
     admin: AdminClient,
     hosts: Vec<Host>,
-    group_tables: GroupTables,
     quota_tables: QuotaTables,
     retry_until: Instant,
 }
@@ -132,10 +129,6 @@ impl Brokers for LocalBrokers {
 
     fn cluster_generation(&self) -> i64 {
         0
-    }
-
-    fn group_tables(&self) -> &GroupTables {
-        &self.group_tables
     }
 
     fn quota_tables(&self) -> &QuotaTables {

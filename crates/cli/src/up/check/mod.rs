@@ -11,6 +11,7 @@ use kube::ResourceExt as _;
 use rmq_operator::spec::config_files;
 use rmq_operator_api::{
     MANIFEST_BYTES_MAX, Manifest, RocketMQCluster, nearest, read_manifest, read_manifest_or,
+    too_old_problem,
 };
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -149,8 +150,9 @@ fn with_objects(cluster: RocketMQCluster, all: &Manifest) -> Manifest {
 impl Verdict {
     fn check_cluster(&mut self, cluster: &RocketMQCluster, all: &Manifest) {
         let merged = config_files::merged(cluster);
-        let found = config_files::validate(&merged);
+        let mut found = config_files::validate(&merged);
         let keys = keys::check(&merged, &found);
+        found.extend(too_old_problem(&cluster.spec));
         let titled = |line: String| format!("RocketMQCluster {}: {line}", cluster.name_any());
         let problems = found.iter().map(ToString::to_string).chain(keys.problems);
         let mut problems: Vec<_> = problems.map(titled).collect();

@@ -44,6 +44,23 @@ fn the_example_manifests_have_no_problems() {
 }
 
 #[test]
+fn a_version_that_the_operator_refuses_is_a_problem() {
+    for (spec, says) in [
+        (
+            "{version: 0.4.0}",
+            "spec.version: 0.4.0 is older than 0.5.0",
+        ),
+        (
+            "{version: 0.5.0, image: {tag: 0.3.0}}",
+            "spec.image: 0.3.0 is older than 0.5.0",
+        ),
+    ] {
+        let problems = &check(&[&object("RocketMQCluster", "shop", spec)])["problems"];
+        assert!(problems.to_string().contains(says), "{problems}");
+    }
+}
+
+#[test]
 fn every_problem_of_several_files_is_named_in_one_run() {
     let brokers = "{version: 0.5.0, brokers: {groups: 1, config: {fileReservedTime: soon}}}";
     let objects = [

@@ -5,7 +5,7 @@ metadata:
   annotations:
     rocketmq.rs/restart: "2"
 spec:
-  version: 0.1.0
+  version: 0.5.0
   clusterName: Shop%DC
   image:
     repository: registry.example.com/mq/rocketmq

@@ -3,4 +3,4 @@ kind: RocketMQCluster
 metadata:
   name: shop
 spec:
-  version: 0.1.0
+  version: 0.5.0

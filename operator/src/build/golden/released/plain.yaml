@@ -3,7 +3,7 @@ kind: RocketMQCluster
 metadata:
   name: shop
 spec:
-  version: 0.1.0
+  version: 0.5.0
   brokers:
     groups: 1
     replicasPerGroup: 0

@@ -3,7 +3,7 @@ kind: RocketMQCluster
 metadata:
   name: shop
 spec:
-  version: 0.1.0
+  version: 0.5.0
   controller:
     failover: {masterLease: 2s}
     storage: {class: fast, size: 2Gi}

@@ -1,15 +1,10 @@
-//! Single emergencies and edits, with the brokers of this release and those of 0.4.0.
+//! Single emergencies and edits.
 
 use super::run::{Manifest, Planted, Run, Violation};
 use super::{BAD_IMAGE, LONG_MILLIS, PRODUCTION};
 
-const RELEASES: [&str; 2] = ["new-1", "old-1"];
-
-fn production(image: &'static str) -> Run {
-    Run::at_rest(Manifest {
-        image,
-        ..PRODUCTION
-    })
+fn production() -> Run {
+    Run::at_rest(PRODUCTION)
 }
 
 fn restarted(run: &Run) -> Vec<&str> {
@@ -29,14 +24,13 @@ fn lose_replicas(run: &mut Run) {
 
 #[test]
 fn with_two_of_three_members_down_a_lower_minimum_ends_the_outage() {
-    for (image, restarts) in RELEASES.into_iter().zip([&[][..], &["a-broker-0-0"]]) {
-        let mut run = production(image);
-        lose_replicas(&mut run);
-        assert!(run.advice().contains("lower replication.minInSync to 1"));
-        assert_eq!(run.lower_to(1), Ok(true), "{}", run.tell());
-        assert_eq!(restarted(&run), restarts);
-    }
-    let mut run = production("new-1");
+    let mut run = production();
+    lose_replicas(&mut run);
+    assert!(run.advice().contains("lower replication.minInSync to 1"));
+    assert_eq!(run.lower_to(1), Ok(()), "{}", run.tell());
+    assert_eq!(restarted(&run), [""; 0]);
+
+    let mut run = production();
     run.planted = Some(Planted::NeedsRestart);
     lose_replicas(&mut run);
     assert_eq!(run.lower_to(1), Err(Violation::AdviceFailed));
@@ -49,13 +43,12 @@ fn a_group_gives_up_its_replicas_and_its_minimum_in_one_edit_without_refusing_a_
         min_in_sync: 1,
         ..run.manifest
     };
-    for image in RELEASES {
-        let mut run = production(image);
-        run.edit(alone(&run));
-        assert_eq!((run.rest(), run.refusals), (Ok(()), 0), "{}", run.tell());
-        assert_eq!(restarted(&run).is_empty(), image == "new-1");
-    }
-    let mut run = production("new-1");
+    let mut run = production();
+    run.edit(alone(&run));
+    assert_eq!((run.rest(), run.refusals), (Ok(()), 0), "{}", run.tell());
+    assert_eq!(restarted(&run), [""; 0]);
+
+    let mut run = production();
     run.planted = Some(Planted::JudgesByManifest);
     run.edit(alone(&run));
     assert_eq!(run.rest(), Err(Violation::EditStoppedSends));
@@ -63,7 +56,7 @@ fn a_group_gives_up_its_replicas_and_its_minimum_in_one_edit_without_refusing_a_
 
 #[test]
 fn the_minimum_changes_in_both_directions_without_a_restart() {
-    let mut run = production("new-1");
+    let mut run = production();
     for min_in_sync in [3, 1, 2] {
         run.edit(Manifest {
             min_in_sync,
@@ -76,7 +69,7 @@ fn the_minimum_changes_in_both_directions_without_a_restart() {
 
 #[test]
 fn a_higher_minimum_waits_for_the_members_that_it_needs() {
-    let mut run = production("new-1");
+    let mut run = production();
     run.lose(2, true);
     run.edit(Manifest {
         min_in_sync: 3,
@@ -92,7 +85,7 @@ fn a_higher_minimum_waits_for_the_members_that_it_needs() {
 
 #[test]
 fn a_minimum_that_needs_every_member_waits_for_the_rollout_of_the_same_edit() {
-    let mut run = production("new-1");
+    let mut run = production();
     run.edit(Manifest {
         min_in_sync: 3,
         image: "new-2",
@@ -103,24 +96,18 @@ fn a_minimum_that_needs_every_member_waits_for_the_rollout_of_the_same_edit() {
 
 #[test]
 fn a_single_broker_accepts_sends_while_the_replicas_of_its_higher_minimum_copy() {
-    for image in RELEASES {
-        let mut run = Run::at_rest(Manifest {
-            replicas: 0,
-            min_in_sync: 1,
-            image,
-            ..PRODUCTION
-        });
-        run.edit(Manifest {
-            image,
-            ..PRODUCTION
-        });
-        assert_eq!((run.rest(), run.refusals), (Ok(()), 0), "{}", run.tell());
-    }
+    let mut run = Run::at_rest(Manifest {
+        replicas: 0,
+        min_in_sync: 1,
+        ..PRODUCTION
+    });
+    run.edit(PRODUCTION);
+    assert_eq!((run.rest(), run.refusals), (Ok(()), 0), "{}", run.tell());
 }
 
 #[test]
 fn replicas_get_a_mended_template_although_their_master_has_long_been_unready_for_lack_of_them() {
-    let mut run = production("new-1");
+    let mut run = production();
     lose_replicas(&mut run);
     run.pass(LONG_MILLIS, usize::MAX).unwrap();
     run.edit(Manifest {
@@ -140,7 +127,7 @@ fn replicas_get_a_mended_template_although_their_master_has_long_been_unready_fo
 #[test]
 fn a_pod_that_is_lost_around_the_halt_of_a_rollout_returns_with_the_image_that_works() {
     for passes in 0..12 {
-        let mut run = production("new-1");
+        let mut run = production();
         run.edit(Manifest {
             image: BAD_IMAGE,
             ..PRODUCTION

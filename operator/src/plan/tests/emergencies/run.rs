@@ -1,7 +1,7 @@
 //! One group under an operator and a user, and the two invariants.
 
 use super::super::world::{World, desired};
-use super::servers::{self, OLD_RELEASE, Servers};
+use super::servers::{self, Servers};
 use crate::build::{Build, GroupFacts, KeyClass, KeyTable, Site};
 use crate::model::{Component, Desired, GroupSeen, Observed, PodSeen, Step};
 use crate::plan::{Plan, plan};
@@ -43,7 +43,7 @@ impl Manifest {
     }
 }
 
-/// A fault of 0.4.0, where `minInSync` was in the pod template and reached no running broker.
+/// A fault that the simulation must catch: `minInSync` is in the pod template, and reaches no running broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Planted {
     /// The key needs a restart, and the rollout waits for every pod to be ready.
@@ -217,9 +217,10 @@ impl Run {
         self.plant();
         self.plan = plan(&self.observed, &self.desired, self.world.now);
         let steps = self.plan.steps.clone();
-        // A step that fails holds up the later ones.
-        if steps.iter().take(steps_max).all(|step| self.take(step)) && steps.len() > steps_max {
-            self.servers.forget_rejections();
+        for step in steps.iter().take(steps_max) {
+            self.take(step);
+        }
+        if steps.len() > steps_max {
             return Ok(());
         }
         if let Some(group) = self.observed.groups.get(&0) {
@@ -276,8 +277,7 @@ impl Run {
         has_cause.then_some(()).ok_or(Violation::EditStoppedSends)
     }
 
-    /// Takes a step, and returns whether it succeeded.
-    fn take(&mut self, step: &Step) -> bool {
+    fn take(&mut self, step: &Step) {
         if !matches!(step, Step::LabelPod { .. }) {
             self.story.push(format!("  {step}"));
         }
@@ -286,7 +286,10 @@ impl Run {
                 if keys.contains_key(MIN_IN_SYNC) || keys.contains_key(HOLDERS) =>
             {
                 let group = &self.world.observed.groups[&0];
-                return self.planted.is_some() || self.servers.push(group, *ordinal, keys);
+                if self.planted.is_none() {
+                    self.servers.push(group, *ordinal, keys);
+                }
+                return;
             }
             Step::Apply {
                 component: Component::Group(_),
@@ -313,11 +316,10 @@ impl Run {
             _ => {}
         }
         self.world.apply(step, &self.desired);
-        true
     }
 
     /// A group whose minimum is its size refuses sends while a pod restarts. That is the user's choice if the manifest has
-    /// both that minimum and a new template. Brokers of 0.4.0 also need a restart to take such a minimum, or to leave it.
+    /// both that minimum and a new template.
     fn is_needed(&self, pod: &PodSeen) -> bool {
         let group = self.group();
         let newest = group
@@ -325,16 +327,11 @@ impl Run {
             .as_ref()
             .and_then(|set| set.update_revision.as_deref());
         let needs_all = self.minimum().in_sync > self.manifest.replicas;
-        let candidates = self.desired.groups[&0].may_be_in_sync(group);
-        let is_stuck_with_all = servers::master(&self.world).is_some_and(|master| {
-            servers::is_old(master) && self.servers.minimum_of(master) >= candidates
-        });
         let stay = 0..self.desired.groups[&0].members.max(pod.ordinal + 1);
         let in_sync = stay.filter(|ordinal| group.in_sync(*ordinal)).count();
         let master = servers::master(&self.world);
         let has_spare = master.is_some_and(|master| in_sync > self.servers.minimum_of(master));
-        let is_chosen = needs_all && (pod.is_outdated(newest) || servers::is_old(pod));
-        !has_spare && (is_stuck_with_all || is_chosen)
+        !has_spare && needs_all && pod.is_outdated(newest)
     }
 
     /// `status.unwritableReason`.
@@ -352,11 +349,6 @@ impl Run {
         };
         let status = status::group(&facts, 0, None, None);
         status.unwritable_reason.unwrap_or_default()
-    }
-
-    pub(super) fn has_old_release(&self) -> bool {
-        self.manifest.image.starts_with(OLD_RELEASE)
-            || self.group().pods.iter().any(servers::is_old)
     }
 
     /// Runs until nothing is left to do. Every member then runs the manifest's minimum.

@@ -15,14 +15,9 @@ use std::collections::BTreeMap;
 
 type Keys = BTreeMap<String, String>;
 
-/// Templates whose names begin so have the brokers of 0.4.0.
-pub(super) const OLD_RELEASE: &str = "old";
-
 #[derive(Clone, Debug)]
 struct Process {
     keys: Keys,
-    /// What the operator remembers that it has rejected.
-    rejected: Keys,
     unready_since: Option<Timestamp>,
 }
 
@@ -36,11 +31,6 @@ pub(super) struct Servers {
     overrides: BTreeMap<String, Keys>,
 }
 
-pub(super) fn is_old(pod: &PodSeen) -> bool {
-    let revision = pod.revision.as_ref();
-    revision.is_some_and(|it| it.starts_with(OLD_RELEASE))
-}
-
 /// The pod of the controllers' master, if it runs.
 pub(super) fn master(world: &World) -> Option<&PodSeen> {
     let group = world.observed.groups.get(&0)?;
@@ -48,13 +38,9 @@ pub(super) fn master(world: &World) -> Option<&PodSeen> {
     group.pod(ordinal).filter(|pod| pod.ready)
 }
 
-/// One NameServer is enough, but a broker of 0.4.0 needs a majority.
-fn is_registered(world: &World, broker: &PodSeen) -> bool {
-    let name_servers = &world.observed.name_servers;
-    let known = name_servers.set.as_ref().map_or(0, |set| set.replicas) as usize;
-    let reached = name_servers.pods.iter().filter(|pod| pod.ready).count();
-    let needed = if is_old(broker) { known / 2 + 1 } else { 1 };
-    reached >= needed
+/// One NameServer is enough.
+fn is_registered(world: &World) -> bool {
+    world.observed.name_servers.pods.iter().any(|pod| pod.ready)
 }
 
 impl Servers {
@@ -67,38 +53,25 @@ impl Servers {
             self.processes.entry(pod.uid.clone()).or_insert_with(|| {
                 let mut keys = Keys::from(file.keys());
                 let stored = self.overrides.get(&group.volumes[&pod.ordinal].uid);
-                keys.extend(stored.filter(|_| !is_old(pod)).cloned().unwrap_or_default());
+                keys.extend(stored.cloned().unwrap_or_default());
                 Process {
                     keys,
-                    rejected: Keys::new(),
                     unready_since: None,
                 }
             });
         }
     }
 
-    /// Sends keys to a member, and returns whether it took them.
-    pub(super) fn push(&mut self, group: &GroupSeen, ordinal: i32, keys: &Keys) -> bool {
+    /// Sends keys to a member.
+    pub(super) fn push(&mut self, group: &GroupSeen, ordinal: i32, keys: &Keys) {
         let pod = group.pod(ordinal).unwrap();
         let process = self.processes.get_mut(&pod.uid).unwrap();
-        if is_old(pod) {
-            process.rejected.extend(keys.clone());
-            return false;
-        }
         process.keys.extend(keys.clone());
         let volume = group.volumes[&ordinal].uid.clone();
         self.overrides
             .entry(volume)
             .or_default()
             .extend(keys.clone());
-        true
-    }
-
-    /// The operator restarts.
-    pub(super) fn forget_rejections(&mut self) {
-        for process in self.processes.values_mut() {
-            process.rejected.clear();
-        }
     }
 
     pub(super) fn minimum_of(&self, pod: &PodSeen) -> usize {
@@ -131,14 +104,13 @@ impl Servers {
             if let Some(Answer::Known(broker)) = group.brokers.get_mut(&pod.ordinal) {
                 broker.risks = self.risks(world, pod, broker);
                 broker.fenced = leads && !admits;
-                broker.rejected = self.processes[&pod.uid].rejected.clone();
                 broker.config.extend(self.processes[&pod.uid].keys.clone());
                 let learns = is_learner(pod).to_string();
                 broker.config.insert("asyncLearner".to_owned(), learns);
             }
             // A replica is ready while it gets the log, whether or not it is in sync.
             let is_ready = if leads { admits } else { master.is_some() };
-            let is_ready = is_ready && is_registered(world, pod);
+            let is_ready = is_ready && is_registered(world);
             self.probe(pod, is_ready, world.now);
         }
         if let Some(sync) = group.sync.as_mut().filter(|sync| sync.master.is_none()) {

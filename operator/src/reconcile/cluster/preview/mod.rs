@@ -251,7 +251,8 @@ fn held(handle: ClusterHandle<'_>) -> Option<String> {
             seen.pods.push(PodSeen::of(&pod, &[], Timestamp::default()));
         }
     }
-    model::held(&observed, &desired(handle))
+    let desired = desired(handle);
+    model::held(&observed, &desired).filter(|_| !desired.stops_old_servers())
 }
 
 /// The image of a pod that runs, without its tag: where the operator takes images from.

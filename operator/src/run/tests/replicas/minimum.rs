@@ -96,7 +96,7 @@ async fn the_advice_says_what_keeps_a_lower_minimum_from_the_brokers() {
         (paused(true), paused(false), "the cluster is paused"),
         (
             version("9.0.0"),
-            version("0.1.0"),
+            version("0.5.0"),
             "newer than this operator",
         ),
     ] {

@@ -20,7 +20,7 @@ fn degraded(rig: &mut Rig) -> Value {
 
 #[tokio::test]
 async fn the_loss_of_the_key_of_the_stored_passwords_is_a_warning_until_it_is_restored() {
-    let mut rig = Rig::start(&json!({"accessControl": "Enforced"}), true).await;
+    let mut rig = Rig::start(&json!({"accessControl": "Enforced"})).await;
     to_rest(&mut rig.world).await;
     make_pods(&mut rig.world);
     to_rest(&mut rig.world).await;
@@ -48,7 +48,7 @@ async fn the_loss_of_the_key_of_the_stored_passwords_is_a_warning_until_it_is_re
 #[tokio::test]
 async fn a_lost_ca_is_replaced_only_once_that_is_confirmed() {
     for lost in [&["shop-ca"][..], &["shop-ca", "shop-peer-tls"]] {
-        let mut rig = Rig::start(&json!({}), true).await;
+        let mut rig = Rig::start(&json!({})).await;
         let trusted = secret(&rig.world, "shop-ca-cert");
         lose(&mut rig, lost);
         // The record of the rotations that are done was lost with the CA, so this may be an old request.
@@ -74,7 +74,7 @@ async fn a_lost_ca_is_replaced_only_once_that_is_confirmed() {
 
 #[tokio::test]
 async fn a_restored_ca_ends_the_warning_and_changes_no_certificate() {
-    let mut rig = Rig::start(&json!({}), true).await;
+    let mut rig = Rig::start(&json!({})).await;
     let at = path(Kind::Secret, "shop-ca");
     let backup = rig.world.objects[&at].clone();
     let certificate = rig.certificate();
@@ -88,7 +88,7 @@ async fn a_restored_ca_ends_the_warning_and_changes_no_certificate() {
 
 #[tokio::test]
 async fn a_lost_ca_is_replaced_with_a_warning_before_the_servers_certificate_expires() {
-    let mut rig = Rig::start(&json!({}), true).await;
+    let mut rig = Rig::start(&json!({})).await;
     lose(&mut rig, &["shop-ca"]);
     // The year that is left is less than a sixth of this.
     let certificates = json!({"validityDays": 3000});
@@ -100,7 +100,7 @@ async fn a_lost_ca_is_replaced_with_a_warning_before_the_servers_certificate_exp
 
 #[tokio::test]
 async fn a_protected_cluster_that_is_deleted_in_the_foreground_returns_and_warns_of_its_new_ca() {
-    let mut rig = Rig::start(&json!({}), true).await;
+    let mut rig = Rig::start(&json!({})).await;
     to_rest(&mut rig.world).await;
     let cluster = path(Kind::RocketMQCluster, "shop");
     let mut deleted = rig.world.objects[&cluster].clone();
@@ -119,7 +119,7 @@ async fn a_protected_cluster_that_is_deleted_in_the_foreground_returns_and_warns
 #[tokio::test]
 async fn the_servers_secret_returns_with_a_warning_only_if_that_cuts_an_overlap_short() {
     for is_rotating in [false, true] {
-        let mut rig = Rig::start(&json!({}), true).await;
+        let mut rig = Rig::start(&json!({})).await;
         if is_rotating {
             rig.rotate_ca();
         }
@@ -132,7 +132,7 @@ async fn the_servers_secret_returns_with_a_warning_only_if_that_cuts_an_overlap_
 
 #[tokio::test]
 async fn neither_the_ca_nor_the_key_is_replaced_when_the_status_is_lost_with_them() {
-    let mut rig = Rig::start(&json!({"accessControl": "Enforced"}), true).await;
+    let mut rig = Rig::start(&json!({"accessControl": "Enforced"})).await;
     to_rest(&mut rig.world).await;
     lose(&mut rig, &["shop-ca", "shop-users-key"]);
     let cluster = path(Kind::RocketMQCluster, "shop");

@@ -1,12 +1,10 @@
-//! What brokers said of all their consumer groups a moment ago: an older broker sends its whole table,
-//! although each `ConsumerGroup` asks about one line of it. Their quotas are kept in the same way.
+//! The tables that brokers sent a moment ago. A broker sends all its quotas, although each object asks about one.
 //!
 //! **Invariant:** a table is never used for longer than `KEPT`, and all of them together have at most
-//! `GROUPS_MAX` lines. Whoever changes a group asks its broker anew, or notes the change.
+//! `LINES_MAX` lines. Whoever changes a line asks its broker again, or notes the change.
 
 use parking_lot::Mutex;
-use rmq_admin::{AdminClient, AskError, Groups};
-use rmq_protocol::body::SubscriptionGroupConfig;
+use rmq_admin::AskError;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,18 +12,18 @@ use tokio::time::Instant;
 
 /// How long a table is taken for what there is.
 const KEPT: Duration = Duration::from_secs(10);
-/// Most groups of all tables; those of a larger one are asked for each time.
-const GROUPS_MAX: usize = 50_000;
+/// Most lines of all tables; those of a larger one are asked for each time.
+const LINES_MAX: usize = 50_000;
 
 /// Tables by the address of their broker.
 #[derive(Debug)]
-pub struct GroupTables<K = String, V = SubscriptionGroupConfig>(
+pub struct RecentTables<K, V>(
     Mutex<HashMap<String, Table<K, V>>>,
     /// Held by whoever is asking that broker.
     Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 );
 
-impl<K, V> Default for GroupTables<K, V> {
+impl<K, V> Default for RecentTables<K, V> {
     fn default() -> Self {
         Self(Mutex::default(), Mutex::default())
     }
@@ -34,42 +32,10 @@ impl<K, V> Default for GroupTables<K, V> {
 #[derive(Debug)]
 struct Table<K, V> {
     asked_at: Instant,
-    groups: Arc<BTreeMap<K, V>>,
+    lines: Arc<BTreeMap<K, V>>,
 }
 
-impl GroupTables {
-    /// One group of a broker, from a moment ago if the broker sends whole tables.
-    pub(crate) async fn recent_group(
-        &self,
-        admin: &AdminClient,
-        address: &str,
-        name: &str,
-    ) -> Result<Option<SubscriptionGroupConfig>, AskError> {
-        match self.kept(address) {
-            Some(groups) => Ok(groups.get(name).cloned()),
-            None => self.current_group(admin, address, name).await,
-        }
-    }
-
-    /// One group as the broker has it now.
-    pub(crate) async fn current_group(
-        &self,
-        admin: &AdminClient,
-        address: &str,
-        name: &str,
-    ) -> Result<Option<SubscriptionGroupConfig>, AskError> {
-        let asked_at = Instant::now();
-        let groups: Arc<Groups> = Arc::new(admin.groups_including(address, &[name]).await?);
-        if groups.keys().any(|it| it != name) {
-            self.keep(address, asked_at, &groups);
-        } else {
-            self.0.lock().remove(address);
-        }
-        Ok(groups.get(name).cloned())
-    }
-}
-
-impl<K: Ord + Clone, V: Clone> GroupTables<K, V> {
+impl<K: Ord + Clone, V: Clone> RecentTables<K, V> {
     /// The table of a broker, from a moment ago or by `ask`.
     pub(crate) async fn recent(
         &self,
@@ -84,7 +50,7 @@ impl<K: Ord + Clone, V: Clone> GroupTables<K, V> {
             drop(asking.lock().await);
         }
         match self.kept(address) {
-            Some(groups) => Ok(groups),
+            Some(lines) => Ok(lines),
             None => self.anew(address, ask).await,
         }
     }
@@ -96,19 +62,19 @@ impl<K: Ord + Clone, V: Clone> GroupTables<K, V> {
         ask: impl Future<Output = Result<BTreeMap<K, V>, AskError>>,
     ) -> Result<Arc<BTreeMap<K, V>>, AskError> {
         let asked_at = Instant::now();
-        let groups = Arc::new(ask.await?);
-        self.keep(address, asked_at, &groups);
-        Ok(groups)
+        let lines = Arc::new(ask.await?);
+        self.keep(address, asked_at, &lines);
+        Ok(lines)
     }
 
     /// Records a line that a broker has taken. Reading the table for each new one would take quadratic time.
     pub(crate) fn note(&self, address: &str, key: K, line: V) {
         if let Some(table) = self.0.lock().get_mut(address) {
-            Arc::make_mut(&mut table.groups).insert(key, line);
+            Arc::make_mut(&mut table.lines).insert(key, line);
         }
     }
 
-    /// Drops every table: a group was deleted, at brokers that nobody names.
+    /// Drops every table: a line was deleted, at brokers that nobody names.
     pub(crate) fn forget(&self) {
         let mut tables = self.0.lock();
         tables.clear();
@@ -117,10 +83,10 @@ impl<K: Ord + Clone, V: Clone> GroupTables<K, V> {
     fn kept(&self, address: &str) -> Option<Arc<BTreeMap<K, V>>> {
         let tables = self.0.lock();
         let table = tables.get(address)?;
-        (table.asked_at.elapsed() < KEPT).then(|| Arc::clone(&table.groups))
+        (table.asked_at.elapsed() < KEPT).then(|| Arc::clone(&table.lines))
     }
 
-    fn keep(&self, address: &str, asked_at: Instant, groups: &Arc<BTreeMap<K, V>>) {
+    fn keep(&self, address: &str, asked_at: Instant, lines: &Arc<BTreeMap<K, V>>) {
         let mut tables = self.0.lock();
         let newer = |table: &Table<K, V>| table.asked_at > asked_at;
         if tables.get(address).is_some_and(newer) {
@@ -129,10 +95,10 @@ impl<K: Ord + Clone, V: Clone> GroupTables<K, V> {
         }
         tables.remove(address);
         tables.retain(|_, table| table.asked_at.elapsed() < KEPT);
-        let lines: usize = tables.values().map(|table| table.groups.len()).sum();
-        if lines + groups.len() <= GROUPS_MAX {
-            let groups = Arc::clone(groups);
-            tables.insert(address.to_owned(), Table { asked_at, groups });
+        let others: usize = tables.values().map(|table| table.lines.len()).sum();
+        if others + lines.len() <= LINES_MAX {
+            let lines = Arc::clone(lines);
+            tables.insert(address.to_owned(), Table { asked_at, lines });
         }
     }
 }
@@ -142,21 +108,18 @@ mod tests {
     use super::*;
     use std::cell::Cell;
 
-    fn groups(count: usize) -> Groups {
-        let named = |n: usize| {
-            let name = format!("g{n}");
-            let config = SubscriptionGroupConfig::named(&name);
-            (name, config)
-        };
-        (0..count).map(named).collect()
+    type Tables = RecentTables<usize, bool>;
+
+    fn table(lines: usize) -> BTreeMap<usize, bool> {
+        (0..lines).map(|line| (line, true)).collect()
     }
 
     #[tokio::test(start_paused = true)]
     async fn many_who_look_within_moments_ask_a_broker_once() {
-        let (tables, asked) = (<GroupTables>::default(), Cell::new(0));
+        let (tables, asked) = (Tables::default(), Cell::new(0));
         let ask = || async {
             asked.set(asked.get() + 1);
-            Ok(groups(asked.get()))
+            Ok(table(asked.get()))
         };
         for _ in 0..100 {
             assert_eq!(tables.recent("a:1", ask()).await.unwrap().len(), 1);
@@ -170,28 +133,28 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_older_answer_takes_no_newer_ones_place_and_after_a_deletion_none_counts() {
-        let tables = <GroupTables>::default();
+        let tables = Tables::default();
         let late = tables.anew("a:1", async {
             tokio::time::advance(Duration::from_secs(1)).await;
-            let newer = tables.anew("a:1", async { Ok(groups(2)) });
+            let newer = tables.anew("a:1", async { Ok(table(2)) });
             newer.await.unwrap();
-            Ok(groups(1))
+            Ok(table(1))
         });
         late.await.unwrap();
-        let asked = tables.recent("a:1", async { Ok(groups(3)) });
+        let asked = tables.recent("a:1", async { Ok(table(3)) });
         assert_eq!(asked.await.unwrap().len(), 2);
         tables.forget();
-        let asked = tables.recent("a:1", async { Ok(groups(3)) });
+        let asked = tables.recent("a:1", async { Ok(table(3)) });
         assert_eq!(asked.await.unwrap().len(), 3);
     }
 
     #[tokio::test(start_paused = true)]
     async fn those_who_look_while_a_broker_is_being_asked_share_its_answer() {
-        let (tables, asked) = (<GroupTables>::default(), Cell::new(0));
+        let (tables, asked) = (Tables::default(), Cell::new(0));
         let ask = || async {
             asked.set(asked.get() + 1);
             tokio::task::yield_now().await;
-            Ok(groups(1))
+            Ok(table(1))
         };
         let looks = ["a:1", "b:1", "a:1", "a:1", "b:1"].map(|at| tables.recent(at, ask()));
         futures::future::try_join_all(looks).await.unwrap();
@@ -200,20 +163,20 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_is_kept_has_a_bound() {
-        let tables = <GroupTables>::default();
+        let tables = Tables::default();
         let lines = || {
             let tables = tables.0.lock();
-            let all = tables.values().map(|table| table.groups.len());
+            let all = tables.values().map(|table| table.lines.len());
             all.sum::<usize>()
         };
         for broker in 0..6 {
             let address = format!("{broker}:1");
-            let found = tables.recent(&address, async { Ok(groups(GROUPS_MAX / 4)) });
-            assert_eq!(found.await.unwrap().len(), GROUPS_MAX / 4);
+            let found = tables.recent(&address, async { Ok(table(LINES_MAX / 4)) });
+            assert_eq!(found.await.unwrap().len(), LINES_MAX / 4);
         }
-        assert_eq!(lines(), GROUPS_MAX);
+        assert_eq!(lines(), LINES_MAX);
         tokio::time::advance(KEPT).await;
-        tables.recent("a:1", async { Ok(groups(1)) }).await.unwrap();
+        tables.recent("a:1", async { Ok(table(1)) }).await.unwrap();
         assert_eq!(lines(), 1);
     }
 }

@@ -4,12 +4,13 @@
 //! then by force; a disposable one by force at once.
 //! Only this very child is ever signalled, by its pid, while it has not been reaped.
 
+use crate::violations;
 use anyhow::Context as _;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -54,7 +55,7 @@ impl Process {
     ) -> anyhow::Result<Self> {
         let errors =
             File::create(log).with_context(|| format!("cannot write {}", log.display()))?;
-        crate::violations::collect_from(&mut command);
+        violations::collect_from(&mut command);
         let mut child = command
             .stdin(input)
             .stdout(Stdio::piped())
@@ -126,6 +127,23 @@ impl Process {
         }
     }
 
+    /// How it has ended, if it has.
+    pub(crate) fn status(&mut self) -> anyhow::Result<Option<ExitStatus>> {
+        Ok(self.child.try_wait()?)
+    }
+
+    /// Makes the run fail if the process has crashed, whether or not its test noticed.
+    fn record_crash(&mut self) -> anyhow::Result<()> {
+        let Some(status) = self.status()?.filter(|it| violations::is_crash(*it)) else {
+            return Ok(());
+        };
+        violations::record(&format!(
+            "{} ended with {status}; its log ends with: {}",
+            self.name,
+            self.log_tail()
+        ))
+    }
+
     /// Ends the process and waits until it is gone.
     pub fn end(&mut self, how: End) -> anyhow::Result<()> {
         if self.child.try_wait()?.is_some() {
@@ -161,7 +179,10 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if let Err(error) = self.end(self.when_dropped) {
+        if let Err(error) = self
+            .end(self.when_dropped)
+            .and_then(|()| self.record_crash())
+        {
             eprintln!("{error:#}");
         }
     }

@@ -4,11 +4,13 @@
 //! closes, so it cannot outlive this process, however this one ends. It is in a process group of
 //! its own: Ctrl-C reaches it only through us, in order.
 
+use super::crash_record::record_crash;
 use super::folder::{self, ClaimError};
 use super::plan::{Others, ProcessPlan};
 use super::ready_line::ReadyLine;
 use rmq_operator::spec::ha_keys::EXPECTED_MEMBERS_VARIABLE;
 use std::net::SocketAddr;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use tokio::process::{Child as Process, ChildStdin, ChildStdout, Command};
@@ -18,6 +20,9 @@ pub const MANAGED_BY_VARIABLE: &str = "ROCKETMQ_MANAGED_BY";
 
 /// How the account of an end by a signal begins.
 pub(crate) const KILLED: &str = "was killed";
+
+/// SIGHUP, SIGINT, SIGKILL and SIGTERM. Any other signal that ends a process is its own fault, as an abort is.
+const SENT_SIGNALS: [i32; 4] = [1, 2, 9, 15];
 
 /// Why a process could not be started.
 #[derive(Debug, thiserror::Error)]
@@ -93,7 +98,19 @@ impl Child {
 
     /// Waits for the child's end.
     pub(crate) async fn ended(&mut self) -> std::io::Result<ExitStatus> {
-        self.process.wait().await
+        let status = self.process.wait().await?;
+        if status
+            .signal()
+            .is_some_and(|signal| !SENT_SIGNALS.contains(&signal))
+        {
+            let words = folder::last_words(&self.log, self.log_from).unwrap_or_default();
+            let log = self.log.display();
+            record_crash(format_args!(
+                "{log}: the process {}: {words}",
+                describe(status)
+            ));
+        }
+        Ok(status)
     }
 
     /// Asks for an orderly stop. After SIGTERM a broker would wait for its clients to move to another one.
@@ -123,7 +140,6 @@ impl Child {
 }
 
 fn describe(status: ExitStatus) -> String {
-    use std::os::unix::process::ExitStatusExt as _;
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("exited with code {code}"),
         (None, Some(signal)) => format!("{KILLED} by signal {signal}"),

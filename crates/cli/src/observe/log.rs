@@ -80,6 +80,7 @@ fn log_panic(queue: &LogQueue, panic: &PanicHookInfo<'_>) {
     } else {
         format!("thread '{name}' {panic}\n")
     };
+    rmq_up::record_crash(format_args!("{text}"));
     queue.push(Kind::Error, text.as_bytes());
     let _ = queue.flush(SHORT_WAIT);
 }

@@ -301,6 +301,28 @@ fn a_second_signal_ends_what_does_not_stop_by_itself() {
 }
 
 #[test]
+#[cfg(debug_assertions)]
+fn a_role_that_aborts_is_recorded_for_the_e2e_tests_and_a_killed_one_is_not() {
+    let dir = TempDir::new().unwrap();
+    let folder = TempDir::new().unwrap();
+    let record = folder.path().join("crashes");
+    let mut command = crate::program::rocketmq(&["up", QUICKSTART, "--ports", "free"]);
+    command.args(["-o", "json", "--data", data(&dir)]);
+    // A core dump would go to the working folder.
+    command.current_dir(&folder);
+    let mut cluster = Running::start_by(command.env("ROCKETMQ_TEST_CRASHES", &record));
+    let report = cluster.json();
+
+    signal(pid(&report, "/nameServers/0/pid"), Signal::KILL);
+    cluster.said("was killed by signal 9");
+    assert!(!record.exists());
+    signal(pid(&report, "/brokers/0/pid"), Signal::ABORT);
+    cluster.said("was killed by signal 6");
+    let text = std::fs::read_to_string(record).unwrap();
+    assert!(text.contains("broker-0-0"), "{text}");
+}
+
+#[test]
 fn a_killed_name_server_comes_back_at_its_address() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = up(&dir);

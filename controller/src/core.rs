@@ -21,7 +21,6 @@ use crate::{
     answer::Refusal,
     closures::Closures,
     config::{ControllerOptions, Peer},
-    format::Releases,
     hearing::Hearing,
     peers::Others,
     tasks::Tasks,
@@ -42,7 +41,6 @@ pub(crate) struct Core {
     pub(crate) tasks: Tasks,
     /// What the other controllers say.
     pub(crate) others: Others,
-    pub(crate) releases: Releases,
     pub(crate) hearing: Hearing,
     /// Held while confirm offsets are being recorded.
     pub(crate) recording: Semaphore,
@@ -82,7 +80,6 @@ impl Core {
             admission,
             tasks,
             others: Others::default(),
-            releases: Releases::default(),
             hearing: Hearing::default(),
             recording: Semaphore::new(1),
             closures: Closures::default(),
@@ -113,7 +110,6 @@ impl Core {
         self.node.state(|state| {
             heard.note(received, state, heartbeat);
             self.closures.note(received, state, heartbeat);
-            self.releases.note(received, state, heartbeat);
         });
     }
 
@@ -133,10 +129,12 @@ impl Core {
         }
     }
 
-    /// Begins or ends the lead as the node's leadership did; true if a new one began.
+    /// Begins or ends the lead as the node's leadership did; true if a new one began. None begins before the state
+    /// is upgraded.
     pub(crate) fn follow_leadership(&self) -> bool {
         let mut lead = self.lead.lock();
-        let leadership = self.node.leadership();
+        let is_upgraded = self.node.state(State::is_upgraded);
+        let leadership = self.node.leadership().filter(|_| is_upgraded);
         if lead.as_ref().map(|lead| lead.leadership) == leadership {
             return false;
         }

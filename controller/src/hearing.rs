@@ -105,7 +105,7 @@ async fn better_peer(core: &Core, own: u64) -> Option<u64> {
     None
 }
 
-/// Nothing from a peer that could not lead, or whose release does not report it.
+/// Nothing from a peer that could not lead.
 fn silence_of(response: &Command) -> Option<u64> {
     let header = GetControllerMetadataResponse::decode(&response.ext).ok()?;
     let is_sound = response.ext.is_true(VOTES_FIELD) && header.controller_leader_address.is_some();

@@ -7,7 +7,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use rmq_controller_fsm::{
-    Command, Election, Outcome, RESTART_WAIT_KEY,
+    Command, Election, Outcome,
     detector::{Action, Detector},
     settings_of,
 };
@@ -15,7 +15,7 @@ use rmq_raft::{Leadership, ProposeError};
 use rmq_types::BrokerName;
 use tokio::time::{sleep, timeout};
 
-use crate::{core::Core, notice};
+use crate::{core::Core, format, notice};
 
 const TICK: Duration = Duration::from_millis(50);
 /// The longest time without a tick.
@@ -25,6 +25,7 @@ const REST: Duration = Duration::from_secs(2);
 pub(crate) async fn run(core: Arc<Core>) {
     let mut leaderships = core.node.leaderships();
     loop {
+        format::upgrade(&core).await;
         if core.follow_leadership() {
             plant(&core);
         }
@@ -168,11 +169,10 @@ fn begin(
 }
 
 /// Sets the keys of this controller's file that nobody has set.
-pub(crate) fn plant(core: &Arc<Core>) {
+fn plant(core: &Arc<Core>) {
     let missing: BTreeMap<String, String> = core.node.state(|state| {
         let seeds = core.options.seeds.iter();
         let missing = seeds.filter(|(key, _)| !state.config().contains_key(*key));
-        let missing = missing.filter(|(key, _)| state.is_fencing() || *key != RESTART_WAIT_KEY);
         missing
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect()

@@ -14,9 +14,9 @@
 //! reports before the leader proposes an election, and notices a record that is behind them.
 //! `docs/internals/elections.md` states the rules.
 //!
-//! The controllers' log holds commands, so a command must have the same effect on every controller. New commands and
-//! fields are proposed only after `Command::Upgrade`, which the leader proposes once every controller and broker reads
-//! format 2 (`format.rs`).
+//! The controllers' log holds commands, so a command must have the same effect on every controller. A leader
+//! commits `Command::Upgrade` before anything else (`format.rs`), and `format1.rs` in `rmq-controller-fsm` replays the
+//! entries that are stored before it.
 //!
 //! Every request code of a controller or NameServer has a class: open, administrative or for servers only. Raft
 //! messages are requests of the last class. `crates/net/src/admission.rs` checks the class before a request is queued.

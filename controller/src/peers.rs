@@ -12,9 +12,7 @@ use std::{
 
 use parking_lot::Mutex;
 use rmq_protocol::{
-    header::{
-        APPLIED_FIELD, DecodeHeader as _, FORMAT_FIELD, GetControllerMetadataResponse, VOTES_FIELD,
-    },
+    header::{APPLIED_FIELD, DecodeHeader as _, GetControllerMetadataResponse, VOTES_FIELD},
     remoting::{Command, request_code},
 };
 use rmq_raft::BEHIND_MAX;
@@ -33,8 +31,6 @@ struct Seen {
     leader: String,
     votes: bool,
     applied: u64,
-    /// The newest format of the replicated state that it reads.
-    format: u32,
 }
 
 /// The others by number.
@@ -44,13 +40,6 @@ pub(crate) struct Others(Mutex<BTreeMap<u64, Seen>>);
 impl Others {
     fn note(&self, id: u64, seen: Seen) {
         self.0.lock().insert(id, seen);
-    }
-
-    /// The newest format that a controller reads, if it answered lately.
-    pub(crate) fn format_of(&self, id: u64) -> Option<u32> {
-        let all = self.0.lock();
-        let seen = all.get(&id).filter(|seen| seen.at.elapsed() <= FRESH);
-        seen.map(|seen| seen.format)
     }
 
     /// Those that could go on alone.
@@ -76,7 +65,7 @@ pub(crate) async fn run(core: Arc<Core>) {
 }
 
 /// Asks all others once; takes as long as one that does not answer is waited for.
-pub(crate) async fn ask_all(core: &Core) {
+async fn ask_all(core: &Core) {
     let mut calls = JoinSet::new();
     let others = core.node.members().into_iter();
     for (id, other) in others.filter(|(id, _)| *id != core.options.id) {
@@ -102,11 +91,6 @@ fn seen(answer: &Command) -> Option<Seen> {
         leader: leader.into_owned(),
         votes: answer.ext.is_true(VOTES_FIELD),
         applied: answer.ext.get(APPLIED_FIELD)?.parse().ok()?,
-        format: answer
-            .ext
-            .get(FORMAT_FIELD)
-            .and_then(|format| format.parse().ok())
-            .unwrap_or(1),
     })
 }
 
@@ -217,7 +201,6 @@ mod tests {
         let now = Instant::now();
         let others = Others::default();
         let seen = |leader: &str, votes, applied| Seen {
-            format: 2,
             at: now,
             leader: leader.to_owned(),
             votes,

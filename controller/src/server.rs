@@ -20,7 +20,6 @@ use crate::{
     answer::Call,
     config::ControllerOptions,
     core::Core,
-    format,
     handler::{class_of, handle, unsupported},
     hearing, lead, peers,
     tasks::Tasks,
@@ -160,7 +159,6 @@ impl Controller {
             }
         });
         tasks.spawn(lead::run(Arc::clone(&core)));
-        tasks.spawn(format::run(Arc::clone(&core)));
         tasks.spawn(hearing::run(Arc::clone(&core)));
         tasks.spawn(peers::run(Arc::clone(&core)));
         tracing::info!(

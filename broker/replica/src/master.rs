@@ -170,7 +170,7 @@ pub struct ReplicaHandshake {
     pub learner: bool,
     /// An empty replica begins with the newest file.
     pub from_last_file: bool,
-    /// The generation of its registration; a Java replica or an older release does not say.
+    /// The generation of its registration; a Java replica does not say.
     pub generation: Option<u64>,
 }
 

@@ -150,8 +150,7 @@ impl Membership {
         self.check_invariants();
     }
 
-    /// The controllers answered the heartbeat of that number; without a directive if they are Java's, of an
-    /// older release, or not all upgraded.
+    /// The controllers answered the heartbeat of that number; without a directive if they are Java's.
     pub fn directed(&mut self, sequence: u64, directive: Option<Directive>, log_is_empty: bool) {
         if sequence < self.sequence {
             return;

@@ -236,7 +236,7 @@ impl Monitor {
         HealthReport {
             delay_millis: flush.max(last_flush).max(pause).max(longest_wait),
             flush_age_millis: flush_age.unwrap_or(u64::MAX),
-            // Such a series has no kind of its own, because older controllers would store it as an unknown one.
+            // Such a series has no kind of its own, because controllers of the previous release would store it as an unknown one.
             blocks_sends: self.blocks_sends() || failing.is_some(),
             impairment,
             lagging: master.map_or_else(Subset::default, Master::lagging),

@@ -44,7 +44,7 @@ impl Master {
     }
 
     fn vouched_by(&self, set: &BTreeSet<BrokerId>) -> Option<Moment> {
-        // A Java replica or an older release cannot fence: elections count on the controllers' lease for it.
+        // A Java replica cannot fence: elections count on the controllers' lease for it.
         let mut linked = set.iter().filter_map(|id| self.followers.get(id));
         if linked.any(|follower| follower.generation.is_none()) {
             return None;

@@ -4,8 +4,8 @@
 //! the state as it was, and none panics.
 
 use crate::{
-    command::{AckPolicy, Command},
-    config, elect, enroll, members,
+    command::Command,
+    config, elect, enroll, format1, members,
     outcome::{Outcome, Refusal},
     set,
     state::State,
@@ -21,23 +21,10 @@ pub fn apply(state: &mut State, command: &Command) -> Outcome {
     outcome
 }
 
-/// Format 1 did not record which elections may have lost confirmed bytes. Without that, a member that is
-/// away during the upgrade would refuse to truncate them.
-fn upgrade(state: &mut State) {
-    if std::mem::replace(&mut state.fencing, true) {
-        return;
-    }
-    for group in state.groups.values_mut() {
-        let forced = group.history.iter().rfind(|election| election.unclean);
-        if group.ack == AckPolicy::Async {
-            group.log.discard.before = group.epoch;
-        } else if let Some(election) = forced {
-            group.log.discard.before = election.epoch;
-        }
-    }
-}
-
 fn outcome(state: &mut State, command: &Command) -> Result<Outcome, Refusal> {
+    if let Some(replayed) = format1::replay(state, command) {
+        return replayed;
+    }
     match command {
         Command::ApplyBrokerId(command) => members::apply_id(state, command),
         Command::RegisterBroker(command) => members::register(state, command),
@@ -46,10 +33,7 @@ fn outcome(state: &mut State, command: &Command) -> Result<Outcome, Refusal> {
         Command::Settle(command) => set::settle(state, command),
         Command::CleanBrokerData(command) => members::clean(state, command),
         Command::SetConfig(values) => config::set(state, values),
-        Command::Upgrade => {
-            upgrade(state);
-            Ok(Outcome::Recorded)
-        }
+        Command::Upgrade => Ok(Outcome::Recorded),
         Command::Enroll(command) => enroll::enroll(state, command),
         Command::Record(progress) => {
             set::record(state, progress);

@@ -1,4 +1,4 @@
-//! Which member succeeds a lost master in format 2, or why none can yet.
+//! Which member succeeds a lost master, or why none can yet.
 //!
 //! The grounds for an election, strongest first:
 //!
@@ -22,7 +22,7 @@ use rmq_types::{
 };
 
 use crate::{
-    command::{Election, Guard, ReplicaFacts, Trigger},
+    command::{Election, ReplicaFacts, Trigger},
     state::BrokerGroup,
 };
 
@@ -40,7 +40,7 @@ pub(crate) enum Grounds {
 type Members = BTreeMap<BrokerId, ReplicaFacts>;
 
 impl ReplicaFacts {
-    /// Members of Java and of older releases are taken at their word, as they are in format 1.
+    /// A Java member sends no report, and is taken at its word.
     fn report(&self) -> MemberReport {
         self.member.unwrap_or(MemberReport {
             continuity: Continuity::Unbroken,
@@ -102,7 +102,7 @@ pub(crate) struct Ballot<'a> {
 }
 
 impl<'a> Ballot<'a> {
-    pub(crate) fn new(group: &'a BrokerGroup, election: &Election, guard: Guard) -> Self {
+    pub(crate) fn new(group: &'a BrokerGroup, election: &Election) -> Self {
         let first = group.epoch == MasterEpoch::default();
         let mut heard = election.alive.clone();
         heard.retain(|id, facts| group.replicas.contains_key(id) && !facts.is_foreign(group));
@@ -112,8 +112,8 @@ impl<'a> Ballot<'a> {
             group,
             heard,
             furthest: furthest.unwrap_or_default(),
-            confirmed: guard.confirmed.max(group.log.confirmed),
-            waited: guard.waited,
+            confirmed: election.guard.confirmed.max(group.log.confirmed),
+            waited: election.guard.waited,
             designated: match election.trigger {
                 Trigger::Designated(id) => Some(id),
                 Trigger::Leader | Trigger::Broker(_) => None,

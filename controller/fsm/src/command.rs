@@ -31,8 +31,7 @@ pub enum Command {
     CleanBrokerData(CleanBrokerData),
     /// Values of the controllers' configuration (request 1009).
     SetConfig(BTreeMap<String, String>),
-    /// Every controller reads format 2, so the state switches to it. The commands below, and
-    /// [`Election::guard`], are proposed only after this one.
+    /// The state switches to format 2, unless it has already. A leader proposes nothing else before this is applied.
     Upgrade,
     /// A member registers with what it knows of its group (request 1003 with a claim).
     Enroll(Enroll),
@@ -167,21 +166,24 @@ pub struct Election {
     /// The leader's time, for the history only.
     #[serde(with = "crate::stored_time")]
     pub at: Timestamp,
-    /// Present in format 2, where elections weigh what members can vouch for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub guard: Option<Guard>,
+    /// What the leader knows beyond the members' reports.
+    #[serde(default = "Guard::absent", skip_serializing_if = "Guard::is_absent")]
+    pub guard: Guard,
     /// What was wrong with the master, if it was replaced while it ran. For the history only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Impairment>,
 }
 
-/// What the leader adds to an election in format 2.
+/// What the leader adds to an election.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guard {
     /// The newest confirm offset that the leader heard; it may be ahead of the recorded one.
     pub confirmed: LogMark,
     /// Restarted members have waited `restartWaitMillis` for the others.
     pub waited: bool,
+    /// See [`Guard::absent`].
+    #[serde(skip)]
+    pub(crate) is_absent: bool,
 }
 
 /// Who wants an election.
@@ -224,7 +226,7 @@ pub struct ReplicaFacts {
     /// It may lack bytes that it once acknowledged: the computer under it went down, and it wrote
     /// without waiting for the disk. Such a replica is elected only by an acknowledged command.
     pub may_lack: bool,
-    /// What it reported besides; absent for Java brokers, older releases, and in format 1.
+    /// What it reported besides; absent for Java brokers, and in log entries of format 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberReport>,
     /// The process that reported; present together with `member`.

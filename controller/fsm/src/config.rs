@@ -46,7 +46,7 @@ const KEYS: &[(&str, Form, &str)] = &[
     ("replicationAck", Form::Ack, "AllInSync"),
     (RESTART_WAIT_KEY, Form::Millis(0, 3_600_000), "30000"),
 ];
-/// The one key that controllers of format 1 do not know.
+/// The key of [`Settings::restart_wait_millis`].
 pub const RESTART_WAIT_KEY: &str = "restartWaitMillis";
 /// Keys of Java that reach the file system or the quorum: never over the network.
 const FORBIDDEN: &[&str] = &[
@@ -163,11 +163,6 @@ pub(crate) fn set(
             return Err(Refusal::ConfigInvalid(format!("{key} is not a known key")));
         };
         check(name, *form, value)?;
-        if key == RESTART_WAIT_KEY && !state.fencing {
-            return Err(Refusal::ConfigInvalid(format!(
-                "{key} can be set only after every controller is upgraded"
-            )));
-        }
         wanted.insert(key.clone(), value.clone());
     }
     let settings = settings(&wanted);

@@ -16,7 +16,7 @@ use std::{
 };
 
 use rmq_types::{
-    BrokerId, MasterEpoch,
+    BrokerId, MasterEpoch, SyncStateSetEpoch,
     member::{HistoryId, LogMark, WaitCause},
 };
 
@@ -49,6 +49,17 @@ pub enum Decision {
 
 /// What `election` would do to `group`.
 pub fn decide(group: &BrokerGroup, election: &Election) -> Result<Decision, Refusal> {
+    decide_by(group, election, |designated| {
+        clean_winner(group, election, designated).map(|(winner, _)| winner)
+    })
+}
+
+/// The same, where `clean_winner` is given the designated broker, if any, and names a winner that loses nothing.
+pub(crate) fn decide_by(
+    group: &BrokerGroup,
+    election: &Election,
+    clean_winner: impl FnOnce(Option<BrokerId>) -> Option<BrokerId>,
+) -> Result<Decision, Refusal> {
     if election.expected_epoch.is_some_and(|e| e != group.epoch) {
         return Err(Refusal::FencedMasterEpoch {
             current: group.epoch,
@@ -75,7 +86,7 @@ pub fn decide(group: &BrokerGroup, election: &Election) -> Result<Decision, Refu
     if group.epoch == MasterEpoch::default() {
         return first(group, election);
     }
-    if let Some((winner, _)) = clean_winner(group, election, designated) {
+    if let Some(winner) = clean_winner(designated) {
         return Ok(Decision::Elect {
             winner,
             unclean: false,
@@ -140,9 +151,8 @@ fn first(group: &BrokerGroup, election: &Election) -> Result<Decision, Refusal> 
         ));
     };
     let living = living(group, election, |_, _| true);
-    if let Some(guard) = election.guard
-        && election.policy.unclean == Unclean::Forbidden
-        && first_wait(&Ballot::new(group, election, guard)).is_some()
+    if election.policy.unclean == Unclean::Forbidden
+        && first_wait(&Ballot::new(group, election)).is_some()
     {
         return Err(Refusal::ElectionFailed(
             "the first election waits for all expected members (expectedMembers)",
@@ -174,24 +184,21 @@ fn clean_winner(
     election: &Election,
     designated: Option<BrokerId>,
 ) -> Option<(BrokerId, Grounds)> {
-    let Some(guard) = election.guard else {
-        return by_reports(group, election, designated).map(|id| (id, Grounds::Unbroken));
-    };
     if election.standing != MasterStanding::Released {
-        return Ballot::new(group, election, guard).choose().ok();
+        return Ballot::new(group, election).choose().ok();
     }
     // In a switchover the master itself has stopped, so no replica needs to fence it.
     let mut sure = election.clone();
     sure.alive
         .retain(|_, facts| facts.is_unbroken() && !facts.is_foreign(group));
-    let confirmed = guard.confirmed.max(group.log.confirmed);
+    let confirmed = election.guard.confirmed.max(group.log.confirmed);
     let holds = |id: &BrokerId| sure.alive.get(id).is_some_and(|f| f.holds(confirmed));
     let winner = by_reports(group, &sure, designated).filter(holds)?;
     Some((winner, Grounds::Unbroken))
 }
 
 /// The winner when the old master is known to have stopped and every report is believed.
-fn by_reports(
+pub(crate) fn by_reports(
     group: &BrokerGroup,
     election: &Election,
     designated: Option<BrokerId>,
@@ -262,40 +269,90 @@ fn best(candidates: &BTreeMap<BrokerId, ReplicaFacts>) -> Option<BrokerId> {
     best.map(|(id, _)| *id)
 }
 
+/// The epoch that an election begins.
+pub(crate) struct NextEpoch {
+    epoch: MasterEpoch,
+    set_epoch: SyncStateSetEpoch,
+    /// `None` if nobody could be elected.
+    pub(crate) master: Option<BrokerId>,
+    /// See [`ElectionRecord::unclean`].
+    pub(crate) unclean: bool,
+    /// See [`ElectionRecord::incomplete`].
+    incomplete: bool,
+}
+
+impl NextEpoch {
+    /// The epoch that `decision` calls for; `None` if the master stays.
+    pub(crate) fn after(
+        group: &BrokerGroup,
+        election: &Election,
+        decision: &Decision,
+    ) -> Result<Option<Self>, Refusal> {
+        let (master, unclean) = match *decision {
+            Decision::Stay => return Ok(None),
+            Decision::Elect { winner, unclean } => (Some(winner), unclean),
+            Decision::Clear => (None, false),
+        };
+        let used_up = Refusal::ElectionFailed("the epoch counter is exhausted");
+        let step = if unclean && group.log.rebuilding {
+            EPOCHS_SKIPPED
+        } else {
+            1
+        };
+        // A winner from another history may know of higher epochs than this group has had.
+        let facts = master.and_then(|winner| election.alive.get(&winner));
+        let known = facts.and_then(|facts| Some(facts.member?.fenced.get().max(facts.epoch)));
+        let epoch = group.epoch.get().max(known.unwrap_or(0));
+        let epoch = epoch.checked_add(step).ok_or(used_up.clone())?;
+        Ok(Some(Self {
+            epoch: MasterEpoch::new(epoch),
+            set_epoch: group.set_epoch.next().ok_or(used_up)?,
+            master,
+            unclean,
+            incomplete: false,
+        }))
+    }
+
+    /// Makes this the current epoch of `group`, and adds it to the history of elections.
+    pub(crate) fn record(self, group: &mut BrokerGroup, election: &Election) -> Outcome {
+        group.master = self.master;
+        group.epoch = self.epoch;
+        group.set_epoch = self.set_epoch;
+        group.remember(ElectionRecord {
+            epoch: self.epoch,
+            master: self.master,
+            at: election.at,
+            unclean: self.unclean,
+            planned: election.standing == MasterStanding::Released,
+            incomplete: self.incomplete,
+            cause: election.cause,
+        });
+        let view = group.view(&election.group);
+        match self.master {
+            Some(_) => Outcome::Elected {
+                view,
+                unclean: self.unclean,
+            },
+            None => Outcome::MasterCleared(view),
+        }
+    }
+}
+
 pub(crate) fn elect(state: &mut State, election: &Election) -> Result<Outcome, Refusal> {
     let group = state.groups.get_mut(&election.group);
     let group = group.ok_or(Refusal::NotRegistered)?;
-    let (master, unclean) = match decide(group, election)? {
-        Decision::Stay => return Ok(Outcome::MasterStays(group.view(&election.group))),
-        Decision::Elect { winner, unclean } => (Some(winner), unclean),
-        Decision::Clear => (None, false),
+    let decision = decide(group, election)?;
+    let Some(mut next) = NextEpoch::after(group, election, &decision)? else {
+        return Ok(Outcome::MasterStays(group.view(&election.group)));
     };
-    let used_up = Refusal::ElectionFailed("the epoch counter is exhausted");
-    let step = if unclean && group.log.rebuilding {
-        EPOCHS_SKIPPED
-    } else {
-        1
-    };
-    // A winner from another history may know of higher epochs than this group has had.
-    let facts = master.and_then(|winner| election.alive.get(&winner));
-    let known = facts.and_then(|facts| Some(facts.member?.fenced.get().max(facts.epoch)));
-    let epoch = group.epoch.get().max(known.unwrap_or(0));
-    let epoch = epoch.checked_add(step).ok_or(used_up.clone())?;
-    let epoch = MasterEpoch::new(epoch);
-    let set_epoch = group.set_epoch.next().ok_or(used_up)?;
-    if let Some(guard) = election.guard {
-        group.log.confirmed = group.log.confirmed.max(guard.confirmed);
-    }
-    let mut incomplete = false;
-    if let Some(winner) = master {
+    group.log.confirmed = group.log.confirmed.max(election.guard.confirmed);
+    if let Some(winner) = next.master {
         let designated = matches!(election.trigger, Trigger::Designated(_)).then_some(winner);
         let grounds = clean_winner(group, election, designated)
-            .filter(|_| !unclean)
+            .filter(|_| !next.unclean)
             .map(|(_, grounds)| grounds);
-        if election.guard.is_some() {
-            incomplete = begin_log(group, election, winner, epoch, grounds);
-        }
-        begin(group, election, winner, unclean);
+        next.incomplete = begin_log(group, election, winner, next.epoch, grounds);
+        begin(group, election, winner, next.unclean);
         if matches!(grounds, Some(Grounds::Longest | Grounds::Extends)) {
             // Until the others have copied it, only the winner is known to hold the whole log.
             group.unsettled = Some(Electorate {
@@ -304,24 +361,7 @@ pub(crate) fn elect(state: &mut State, election: &Election) -> Result<Outcome, R
             });
         }
     }
-    group.master = master;
-    group.epoch = epoch;
-    group.set_epoch = set_epoch;
-    group.remember(ElectionRecord {
-        epoch,
-        master,
-        at: election.at,
-        unclean,
-        planned: election.standing == MasterStanding::Released,
-        incomplete,
-        cause: election.cause,
-    });
-    let view = group.view(&election.group);
-    Ok(if master.is_some() {
-        Outcome::Elected { view, unclean }
-    } else {
-        Outcome::MasterCleared(view)
-    })
+    Ok(next.record(group, election))
 }
 
 /// What is known of the log in the `epoch` that `winner` begins; `grounds` is absent for a forced election and
@@ -370,7 +410,7 @@ fn begin_log(
 }
 
 /// Set, electorate and policy of the epoch that `winner` begins.
-fn begin(group: &mut BrokerGroup, election: &Election, winner: BrokerId, unclean: bool) {
+pub(crate) fn begin(group: &mut BrokerGroup, election: &Election, winner: BrokerId, unclean: bool) {
     let first = group.epoch == MasterEpoch::default();
     // Where the messages of the epoch that ends are. Everybody of a set that acknowledged
     // together holds all of them already.

@@ -18,7 +18,7 @@ pub(crate) struct Before<'a> {
     command: &'a Command,
     groups: Vec<GroupBefore<'a>>,
     config: BTreeMap<String, String>,
-    fencing: bool,
+    format: u32,
 }
 
 struct GroupBefore<'a> {
@@ -52,7 +52,7 @@ impl<'a> Before<'a> {
             command,
             groups: groups_of(command).into_iter().map(copy).collect(),
             config: state.config.clone(),
-            fencing: state.fencing,
+            format: state.format(),
         }
     }
 
@@ -60,8 +60,8 @@ impl<'a> Before<'a> {
     pub(crate) fn check_invariants(&self, state: &State, outcome: &Outcome) {
         let is_refused = outcome.refusal().is_some();
         assert!(
-            state.fencing >= self.fencing,
-            "the state went back to format 1"
+            state.format() >= self.format,
+            "the state went back to an earlier format"
         );
         assert!(
             !is_refused || state.config == self.config,
@@ -150,7 +150,7 @@ fn check_election(election: &Election, before: &BrokerGroup, after: &BrokerGroup
         return;
     }
     let facts = election.alive.get(&winner);
-    if election.guard.is_some() && election.standing != MasterStanding::Released {
+    if !election.guard.is_absent() && election.standing != MasterStanding::Released {
         assert!(
             facts.is_some_and(|facts| facts.fresh && !facts.is_foreign(before)),
             "the winner has not fenced the epoch, or its log is of another history"

@@ -41,9 +41,11 @@
 //! [`AckPolicy::Quorum`] the election also waits for reports made late enough and for the wanted
 //! replica to catch up, so a caller sets itself a time limit.
 //!
-//! *Formats.* A state begins in format 1. Once every controller reads format 2 the leader proposes
-//! [`Command::Upgrade`]; from then on members fence an epoch before they count as electors, a master is
-//! chosen by what they can vouch for (`choose`), and a lost state is rebuilt from their claims (`enroll`).
+//! *Elections.* Members fence an epoch before they count as electors, a master is chosen by what they can
+//! vouch for (`choose`), and a lost state is rebuilt from their claims (`enroll`).
+//!
+//! *Formats.* A state begins in format 1. A leader that finds it so has [`Command::Upgrade`] applied before it
+//! makes a [`Detector`] or proposes anything else. `format1` replays the entries that are stored before that one.
 //!
 //! *A broker that was started anew* never goes on as master of the epoch it had, and one that may
 //! lack bytes never takes office unless [`GroupView::unclean`] or asynchronous acknowledgement says
@@ -59,6 +61,7 @@ mod config;
 pub mod detector;
 mod elect;
 mod enroll;
+mod format1;
 #[cfg(debug_assertions)]
 mod invariants;
 mod members;

@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::State;
 
-/// The newest format of the replicated state. A state is written in format 1 until it is upgraded, so
-/// that controllers of an older release can still install it.
+/// The newest format of the replicated state.
 pub const SNAPSHOT_VERSION: u32 = 2;
 
 /// A snapshot to be written.
@@ -23,7 +22,7 @@ impl<'a> Snapshot<'a> {
     #[must_use]
     pub fn of(state: &'a State) -> Self {
         Self {
-            version: if state.fencing { SNAPSHOT_VERSION } else { 1 },
+            version: state.format(),
             state,
         }
     }

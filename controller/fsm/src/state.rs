@@ -13,7 +13,7 @@ use rmq_types::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::command::AckPolicy;
+use crate::{command::AckPolicy, snapshot::SNAPSHOT_VERSION};
 
 /// Groups that may exist, and dropped groups whose ids are remembered.
 pub const GROUPS_MAX: usize = 10_000;
@@ -34,8 +34,8 @@ pub struct State {
     pub(crate) dropped: BTreeMap<BrokerName, BrokerId>,
     pub(crate) config: BTreeMap<String, String>,
     /// The state is in format 2.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) fencing: bool,
+    #[serde(rename = "fencing", default, skip_serializing_if = "is_default")]
+    pub(crate) is_upgraded: bool,
 }
 
 /// One group of brokers.
@@ -55,7 +55,7 @@ pub struct BrokerGroup {
     pub(crate) log: GroupLog,
 }
 
-/// Fields of format 2 are left out while they are unused, so a state of format 1 is written unchanged.
+/// Fields are left out while they are unused.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -64,7 +64,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupLog {
-    /// Its history; none until a master of this release has led the group.
+    /// Its history; none while a member is Java's, and in a state that was just upgraded.
     pub history: Option<HistoryId>,
     /// Every later master must hold the log up to here.
     pub confirmed: LogMark,
@@ -96,7 +96,7 @@ pub struct Replica {
     pub address: String,
     /// What it applied for its id with; empty for an id that was adopted from a member's claim.
     pub check_code: String,
-    /// Absent for Java brokers and older releases, and until the broker has registered.
+    /// Absent for Java brokers, and until the broker has registered.
     #[serde(default, skip_serializing_if = "is_default")]
     pub holder: Option<Holder>,
     /// Another id has registered at its address since, so its volume is taken to be gone.
@@ -171,10 +171,20 @@ pub struct GroupView {
 }
 
 impl State {
-    /// Whether the state is in format 2, in which members fence an epoch before its successor is elected.
+    /// Whether [`crate::Command::Upgrade`] has been applied. Only then may a [`crate::Detector`] lead.
     #[must_use]
-    pub fn is_fencing(&self) -> bool {
-        self.fencing
+    pub fn is_upgraded(&self) -> bool {
+        self.is_upgraded
+    }
+
+    /// The format of the state, as snapshots and responses name it.
+    #[must_use]
+    pub fn format(&self) -> u32 {
+        if self.is_upgraded {
+            SNAPSHOT_VERSION
+        } else {
+            1
+        }
     }
 
     /// A group by name.

@@ -42,8 +42,6 @@ pub(crate) enum AskError {
     Call(#[from] CallError),
     #[error("controller {peer} refused the request: {remark}")]
     Refused { peer: NodeId, remark: String },
-    #[error("controller {peer} runs a release that does not know the request")]
-    Unknown { peer: NodeId },
     #[error(transparent)]
     Wire(#[from] WireError),
 }
@@ -115,8 +113,7 @@ pub(crate) struct Link {
 type Failure<E> = RPCError<NodeId, BasicNode, RaftError<NodeId, E>>;
 
 impl Link {
-    /// Whether the peer would vote for this controller. One that does not know the question consents, or a quorum
-    /// of mixed releases might elect nobody. One that is silent does not.
+    /// Whether the peer would vote for this controller. One that is silent would not.
     pub(crate) async fn pre_vote(&self, question: PreVote) -> bool {
         let asked = async {
             self.ask(RAFT_PRE_VOTE, to_body(&question)?, ANSWER_MAX)
@@ -124,7 +121,6 @@ impl Link {
         };
         match asked.await {
             Ok(consents) => consents,
-            Err(AskError::Unknown { .. }) => true,
             Err(error) => {
                 tracing::debug!(peer = self.target, %error, "cannot ask a peer for its vote");
                 false
@@ -132,8 +128,8 @@ impl Link {
         }
     }
 
-    /// Whether the peer still follows the leader of `vote`. An append of nothing asks that in every release, and
-    /// keeps the peer from standing.
+    /// Whether the peer still follows the leader of `vote`. An append of nothing asks that, and keeps
+    /// the peer from standing.
     pub(crate) async fn follows(&self, vote: Vote) -> Result<bool, AskError> {
         let request = AppendEntriesRequest::<Types> {
             vote,
@@ -159,9 +155,6 @@ impl Link {
         };
         let request: Command = address.request(code).with_body(body);
         let answer = self.client.call(&self.address, request, within).await?;
-        if answer.code == response_code::REQUEST_CODE_NOT_SUPPORTED {
-            return Err(AskError::Unknown { peer: self.target });
-        }
         if answer.code != response_code::SUCCESS {
             return Err(AskError::Refused {
                 peer: self.target,
@@ -192,7 +185,7 @@ impl Link {
                 Err(RPCError::Unreachable(Unreachable::new(&error)))
             }
             // A refusal is a peer that has not started or may not vote yet: no hurry.
-            Err(error @ (AskError::Refused { .. } | AskError::Unknown { .. })) => {
+            Err(error @ AskError::Refused { .. }) => {
                 Err(RPCError::Unreachable(Unreachable::new(&error)))
             }
             Err(error) => Err(RPCError::Network(NetworkError::new(&error))),

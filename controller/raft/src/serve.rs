@@ -123,7 +123,7 @@ impl Node {
         if !self.may_vote_for(request.last_log_id) {
             return Err(ServeError::NoVote);
         }
-        // Older releases stand without asking, and openraft's leader would vote for its own rival.
+        // A late request may reach a leader, and openraft's leader would vote for its own rival.
         if let Some(own) = self.defended_office() {
             let refusal = VoteResponse::new(own, self.disk.last_log_id(), false);
             return Ok(to_body(&Ok::<_, ()>(refusal))?);

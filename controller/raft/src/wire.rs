@@ -75,7 +75,6 @@ pub(crate) struct Standing {
     /// It votes like any other.
     pub(crate) votes: bool,
     /// The members, unless it has just started.
-    #[serde(default)]
     pub(crate) known: Option<Known>,
 }
 

@@ -29,7 +29,7 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
         detector.heartbeat(received, state, &heartbeat);
         let master = state.group(&group).and_then(BrokerGroup::master);
         let alive = detector.alive(received, state, &group);
-        let report = heartbeat.ours.and_then(|ours| ours.member);
+        let report = heartbeat.ours.map(|ours| ours.member);
         let misses_master = report.is_some_and(|report| report.contact == Contact::Lost);
         // An election, or the check of a master, may have waited for just this.
         misses_master || master.is_none_or(|master| !alive.contains(&master))
@@ -78,12 +78,8 @@ pub(super) async fn heartbeat(core: &Arc<Core>, call: &Call) -> Handled {
     };
     let body = set_of(&view).to_json();
     let response = call.success().with_header(&header).with_body(body);
-    Ok(match answer.directive {
-        Some(directive) => {
-            response.with_ext(DIRECTIVE_FIELD, serde_json::json!(directive).to_string())
-        }
-        None => response,
-    })
+    let directive = serde_json::json!(answer.directive).to_string();
+    Ok(response.with_ext(DIRECTIVE_FIELD, directive))
 }
 
 fn read(call: &Call) -> Result<Heartbeat, Refusal> {
@@ -97,7 +93,15 @@ fn read(call: &Call) -> Result<Heartbeat, Refusal> {
     // Numbers of ours that are negative are nobody's.
     let number = |raw: Option<i64>| raw.and_then(|raw| u64::try_from(raw).ok()).unwrap_or(0);
     let member = call.json_field(MEMBER_FIELD)?;
-    let ours = header.incarnation.map(|incarnation| OurHeartbeat {
+    // Taken for a Java broker, it could be elected although it has reported that it lost messages.
+    if header.incarnation.is_some() && member.is_none() {
+        return Err(Refusal::invalid(format!(
+            "broker {id} of {name} runs a release before 0.5.0; upgrade the cluster through 0.5.0, \
+             or stop all of its servers before the upgrade"
+        )));
+    }
+    let reported = header.incarnation.zip(member);
+    let ours = reported.map(|(incarnation, member)| OurHeartbeat {
         incarnation: number(Some(incarnation)),
         sequence: number(header.sequence),
         round: number(header.round),

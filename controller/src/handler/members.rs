@@ -30,7 +30,6 @@ use crate::{
 
 pub(super) async fn apply_id(core: &Core, call: &Call) -> Handled {
     let header: ApplyHeader<'_> = call.fields()?;
-    core.await_format().await?;
     let (cluster, group) = names(&header.cluster_name, &header.broker_name)?;
     let answer = ApplyBrokerIdResponse {
         cluster_name: Some(cluster.as_str().to_owned().into()),
@@ -52,7 +51,7 @@ pub(super) async fn register(core: &Core, call: &Call) -> Handled {
     let header: RegisterBrokerToController<'_> = call.fields()?;
     let (cluster, group) = names(&header.cluster_name, &header.broker_name)?;
     let claim: Option<Claim> = call.json_field(CLAIM_FIELD)?;
-    core.await_format().await?;
+    core.await_lead().await?;
     let now = core.now();
     let (_, master_alive) = core.leading(|detector, state| {
         let master = state.group(&group).and_then(BrokerGroup::master);
@@ -65,7 +64,8 @@ pub(super) async fn register(core: &Core, call: &Call) -> Handled {
         address: header.broker_address.into_owned(),
         master_alive,
     };
-    let outcome = match claim.filter(|_| core.node.state(State::is_fencing)) {
+    let outcome = match claim {
+        // Java brokers present no claim.
         None => decide(core, Proposal::RegisterBroker(command)).await?,
         Some(claim) => {
             let is_displaced = |state: &State| Detector::is_displaced(state, &command, &claim);

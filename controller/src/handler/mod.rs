@@ -67,6 +67,7 @@ async fn raft(core: &Core, call: &Call) -> Handled {
 
 /// Has a command decided, within the time of a request.
 async fn decide(core: &Core, command: Proposal) -> Result<Outcome, Refusal> {
+    core.await_lead().await?;
     let outcome = within(core.node.propose(command)).await??;
     core.news.notify_one();
     match outcome.refusal() {

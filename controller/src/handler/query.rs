@@ -43,8 +43,7 @@ pub(super) fn metadata(core: &Core, call: &Call) -> Command {
     };
     let (applied, _) = core.node.log_range();
     // The operator starts no controller that cannot read this format.
-    let is_upgraded = core.node.state(State::is_fencing);
-    let state_format = if is_upgraded { SNAPSHOT_VERSION } else { 1 };
+    let state_format = core.node.state(State::format);
     let answer = call
         .success()
         .with_header(&header)
@@ -95,6 +94,7 @@ pub(super) async fn sync_state_data(core: &Arc<Core>, call: &Call) -> Handled {
             "a request may name at most {GROUPS_ASKED_MAX} groups"
         )));
     }
+    core.await_lead().await?;
     core.confirm().await?;
     let now = core.now();
     let (_, info) = core.leading(|detector, state| {

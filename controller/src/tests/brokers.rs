@@ -6,7 +6,7 @@ use rmq_protocol::{
         AlterSyncStateSetResponse, CleanControllerBrokerData, DecodeHeader, ElectMasterResponse,
         GetNextBrokerId, GetNextBrokerIdResponse, RegisterBrokerToControllerResponse,
     },
-    remoting::{Command, request_code},
+    remoting::{Command, request_code, response_code},
 };
 
 use super::rig::{FakeBroker, GROUP, Rig, alter, apply_id, elect, register};
@@ -66,6 +66,7 @@ async fn a_set_changes_in_order_and_every_refusal_has_javas_code() {
     let master = FakeBroker::register(&rig, 1).await;
     let replica = FakeBroker::register(&rig, 2).await;
     assert_eq!(rig.ask(alter(1, 1, &[1, 2], 1)).await.code, 2002);
+    master.beat_until(&rig, false).await;
     assert_eq!(rig.ask(elect(1, false, None)).await.code, 0);
     master.beat_until(&rig, true).await;
     replica.beat_until(&rig, false).await;
@@ -102,4 +103,15 @@ async fn a_living_broker_is_not_cleaned_and_numbers_must_be_numbers() {
     assert_eq!(rig.ask(clean("")).await.code, 0);
     // An id is never given twice.
     assert_eq!(next_broker_id(&rig).await, Some(2));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_of_ours_that_does_not_report_its_log_is_refused_with_the_remedy() {
+    let rig = Rig::start(1, &[]);
+    let broker = FakeBroker::register(&rig, 1).await;
+    let refused = rig.ask(broker.heartbeat_without_report(0)).await;
+    assert_eq!(refused.code, response_code::CONTROLLER_INVALID_REQUEST);
+    let remark = refused.remark.unwrap();
+    assert!(remark.contains("broker 1 of broker-a"), "{remark}");
+    assert!(remark.contains("through 0.5.0"), "{remark}");
 }

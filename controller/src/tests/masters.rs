@@ -13,6 +13,7 @@ use super::rig::{FakeBroker, GROUP, Rig, WITHIN, alter, elect};
 pub(super) async fn pair(rig: &Rig) -> (FakeBroker, FakeBroker) {
     let master = FakeBroker::register(rig, 1).await;
     let replica = FakeBroker::register(rig, 2).await;
+    master.beat_until(rig, false).await;
     assert_eq!(rig.ask(elect(1, false, None)).await.code, 0);
     master.beat_until(rig, true).await;
     replica.beat_until(rig, false).await;

@@ -3,8 +3,8 @@
 use rmq_protocol::{
     body::{BrokerReplicasInfo, SyncStateSet},
     header::{
-        DecodeHeader, GetControllerMetadataResponse, GetReplicaInfo, GetReplicaInfoResponse,
-        STATE_FORMAT_FIELD, TERM_FIELD,
+        DecodeHeader, FORMAT_FIELD, GetControllerMetadataResponse, GetReplicaInfo,
+        GetReplicaInfoResponse, STATE_FORMAT_FIELD, TERM_FIELD,
     },
     remoting::{Command, request_code, response_code},
 };
@@ -24,6 +24,7 @@ async fn masters_sets_and_members_are_shown() {
     assert_eq!(rig.ask(replica_info("nobody")).await.code, 2008);
     let master = FakeBroker::register(&rig, 1).await;
     let _replica = FakeBroker::register(&rig, 2).await;
+    master.beat_until(&rig, false).await;
     assert_eq!(rig.ask(elect(1, false, None)).await.code, 0);
     master.beat_until(&rig, true).await;
     let answer = rig.ask(replica_info(GROUP)).await;
@@ -72,6 +73,7 @@ async fn every_controller_says_who_leads_and_who_there_is() {
         Some(rig.address(leader).into())
     );
     assert_eq!(header.peers.unwrap().split(';').count(), 3);
+    assert_eq!(answer.ext.get(FORMAT_FIELD), Some("2"));
     assert_eq!(answer.ext.get(STATE_FORMAT_FIELD), Some("2"));
     let term = answer.ext.get(TERM_FIELD).unwrap();
     assert!((1..100).contains(&term.parse::<u64>().unwrap()), "{term}");

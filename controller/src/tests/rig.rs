@@ -5,7 +5,7 @@ use std::{
     net::SocketAddr,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicI64, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -17,14 +17,18 @@ use rmq_net::{
 use rmq_protocol::{
     body::SyncStateSet,
     header::{
-        AlterSyncStateSet, ApplyBrokerId, ControllerHeartbeat, ControllerHeartbeatResponse,
-        DecodeHeader, ElectMaster, RegisterBrokerToController,
+        AlterSyncStateSet, ApplyBrokerId, CLAIM_FIELD, ControllerHeartbeat,
+        ControllerHeartbeatResponse, DIRECTIVE_FIELD, DecodeHeader, ElectMaster, MEMBER_FIELD,
+        RegisterBrokerToController,
     },
     remoting::{Command, request_code, response_code},
 };
 use rmq_raft::WriteHook;
 use rmq_testing::eventually;
-use rmq_types::SystemClock;
+use rmq_types::{
+    MasterEpoch, SystemClock,
+    member::{Claim, Continuity, Directive, MemberReport, VolumeId},
+};
 use tempfile::TempDir;
 
 use crate::{Controller, ControllerOptions, Peer, StartError};
@@ -187,8 +191,18 @@ impl Rig {
 pub(super) struct FakeBroker {
     pub(super) id: i64,
     pub(super) client: Client,
-    sequence: AtomicI64,
-    round: AtomicI64,
+    session: Mutex<Session>,
+}
+
+/// What a [`FakeBroker`] remembers of its heartbeats and their responses.
+#[derive(Default)]
+struct Session {
+    sequence: i64,
+    round: i64,
+    /// The newest epoch that had a master.
+    epoch: i32,
+    fenced: MasterEpoch,
+    has_lease: bool,
 }
 
 pub(super) const GROUP: &str = "broker-a";
@@ -198,38 +212,56 @@ impl FakeBroker {
         Self {
             id,
             client: Client::new(ClientOptions::default()),
-            sequence: AtomicI64::new(0),
-            round: AtomicI64::new(0),
+            session: Mutex::default(),
         }
     }
 
-    /// A broker with its id taken and its address told.
+    /// A broker that has taken its id and has registered.
     pub(super) async fn register(rig: &Rig, id: i64) -> Self {
         let broker = Self::new(id);
         let applied = rig
             .ask(apply_id(id, &format!("127.0.0.1:{};1", 20_000 + id)))
             .await;
         assert_eq!(applied.code, 0, "{:?}", applied.remark);
-        let registered = rig.ask(register(id)).await;
+        let claim = Claim {
+            volume: VolumeId(id.unsigned_abs()),
+            incarnation: id.unsigned_abs(),
+            ..Claim::default()
+        };
+        let request = register(id).with_ext(CLAIM_FIELD, serde_json::json!(claim).to_string());
+        let registered = rig.ask(request).await;
         assert_eq!(registered.code, 0, "{:?}", registered.remark);
         broker
     }
 
     pub(super) fn heartbeat(&self, max_offset: i64) -> Command {
+        let report = MemberReport {
+            volume: VolumeId(self.id.unsigned_abs()),
+            continuity: Continuity::Unbroken,
+            fenced: self.session.lock().fenced,
+            ..MemberReport::default()
+        };
+        self.heartbeat_without_report(max_offset)
+            .with_ext(MEMBER_FIELD, serde_json::json!(report).to_string())
+    }
+
+    pub(super) fn heartbeat_without_report(&self, max_offset: i64) -> Command {
+        let mut session = self.session.lock();
+        session.sequence += 1;
         let header = ControllerHeartbeat {
             cluster_name: Some("c".into()),
             broker_addr: Some(format!("127.0.0.1:{}", 20_000 + self.id).into()),
             broker_name: Some(GROUP.into()),
             broker_id: Some(self.id),
-            epoch: Some(1),
+            epoch: Some(session.epoch),
             max_offset: Some(max_offset),
             confirm_offset: Some(0),
             heartbeat_timeout_mills: None,
             election_priority: None,
             incarnation: Some(self.id),
-            sequence: Some(self.sequence.fetch_add(1, Ordering::Relaxed) + 1),
-            round: Some(self.round.load(Ordering::Relaxed)),
-            fenced: None,
+            sequence: Some(session.sequence),
+            round: Some(session.round),
+            fenced: Some(!session.has_lease),
             settled_master_epoch: None,
             settled_set_epoch: None,
             declined_master_epoch: None,
@@ -249,8 +281,15 @@ impl FakeBroker {
             return None;
         }
         let header = ControllerHeartbeatResponse::decode(&answer.ext).unwrap();
-        self.round
-            .store(header.round.unwrap_or(0), Ordering::Relaxed);
+        let directive = answer.ext.get(DIRECTIVE_FIELD).unwrap();
+        let directive: Directive = serde_json::from_str(directive).unwrap();
+        let mut session = self.session.lock();
+        session.round = header.round.unwrap();
+        session.has_lease = header.lease == Some(true);
+        session.fenced = directive.fence.unwrap_or(session.fenced);
+        if header.master_broker_id.is_some() {
+            session.epoch = header.master_epoch.unwrap();
+        }
         header.lease
     }
 

@@ -9,7 +9,7 @@ use rmq_replica::RoleFault;
 pub enum Bug {
     /// The role machine that ships in the broker makes this mistake.
     Role(RoleFault),
-    /// A broker does not read the history id of its volume, and its master is too old to compare records.
+    /// A broker does not read the history id of its volume, and its master does not compare records.
     IgnoreHistory,
     /// The first election does not wait for the expected members.
     FirstElectionDoesNotWait,

@@ -225,7 +225,7 @@ impl Verdict {
     ) -> Self {
         let host = |id: &BrokerId| node_at(&before.replicas().get(id)?.address);
         let earlier = before.unsettled().into_iter().flat_map(|one| &one.members);
-        let guard = election.guard.unwrap_or_default();
+        let guard = election.guard;
         let remembered = guard.confirmed.max(before.log().confirmed).offset;
         let believed = election.alive.values().filter(|facts| {
             let restarted = facts
@@ -549,7 +549,7 @@ impl Checker {
         self.waiting_since.get_or_insert(env.now);
         let reign = self.reigns[host];
         // Where replicas acknowledge and fence, a replaced master may take writes that it cannot acknowledge.
-        let exclusive = env.setup.ack == AckPolicy::Async || !env.upgraded;
+        let exclusive = env.setup.ack == AckPolicy::Async;
         if reign < self.newest_writer && exclusive && self.excuse(reign, &[host]).is_none() {
             self.fail(Violation::TwoMasters { host });
         }

@@ -2,7 +2,7 @@
 //! of the real controller does, without its sockets.
 //!
 //! **Invariant:** a heartbeat is confirmed only by a round that began after its receipt; a detector
-//! lives from the first applied entry of a term until leadership ends.
+//! lives from the first applied entry of a term, or from the upgrade that follows it, until leadership ends.
 
 use std::{collections::BTreeMap, rc::Rc};
 
@@ -66,7 +66,6 @@ struct Leader {
     /// By the index of the proposal.
     callers: BTreeMap<usize, Caller>,
     wanted: Option<Wanted>,
-    upgrading: bool,
     /// For a planted bug: the last heartbeat of each connection.
     last_heartbeats: BTreeMap<ConnectionId, Rc<Heartbeat>>,
 }
@@ -98,10 +97,8 @@ impl Controller {
         let mut log = Log::default();
         let config = [("replicationAck".to_owned(), ack)];
         log.push(0, Some(Command::SetConfig(config.into())));
-        if env.upgraded {
-            log.push(0, Some(Command::Upgrade));
-            log.push(0, Some(restart_wait()));
-        }
+        log.push(0, Some(Command::Upgrade));
+        log.push(0, Some(restart_wait()));
         Self::with_log(node, log)
     }
 
@@ -196,7 +193,7 @@ impl Controller {
             let mut goodbye = Heartbeat::clone(&last);
             if let Some(ours) = &mut goodbye.ours {
                 ours.sequence += 1;
-                ours.member.get_or_insert_default().leaving = true;
+                ours.member.leaving = true;
             }
             leader.detector.heartbeat(now, &self.state, &goodbye);
         }
@@ -272,9 +269,6 @@ impl Controller {
             address: address_of(from),
             master_alive: master.is_some_and(|master| alive.contains(&master)),
         };
-        if !self.state.is_fencing() {
-            return Some(Ok(Command::RegisterBroker(registration)));
-        }
         if Detector::is_displaced(&self.state, &registration, &claim) {
             return Some(Err(Response::Displaced));
         }
@@ -348,7 +342,11 @@ impl Controller {
             }
             self.applied += 1;
             env.decided = env.decided.max(self.applied);
-            if leads && entry.term == term && self.leader.is_none() {
+            let is_elected = leads && entry.term == term && self.leader.is_none();
+            if is_elected && !self.state.is_upgraded() {
+                self.quorum.propose(Some(Command::Upgrade));
+                self.quorum.propose(Some(restart_wait()));
+            } else if is_elected {
                 let (settings, now) = (settings_of(&self.state), env.moment(self.node));
                 self.leader = Some(Leader {
                     term,
@@ -356,7 +354,6 @@ impl Controller {
                     unconfirmed: Vec::new(),
                     callers: BTreeMap::new(),
                     wanted: None,
-                    upgrading: false,
                     last_heartbeats: BTreeMap::new(),
                 });
                 env.narrate(format_args!("controller {} leads", self.node));
@@ -428,11 +425,6 @@ impl Controller {
         let Some(leader) = &mut self.leader else {
             return;
         };
-        if env.upgraded && !self.state.is_fencing() && !leader.upgrading {
-            leader.upgrading = true;
-            self.quorum.propose(Some(Command::Upgrade));
-            self.quorum.propose(Some(restart_wait()));
-        }
         let (now, wall) = (env.moment(self.node), env.wall(self.node));
         for action in leader.detector.tick(now, wall, &self.state) {
             let command = match action {

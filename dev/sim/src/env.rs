@@ -40,8 +40,6 @@ pub(crate) struct Env {
     pub(crate) seen: Vec<Seen>,
     /// The next broker that truncates its log is killed so many milliseconds later.
     pub(crate) kill_after_cut: Option<u64>,
-    /// Every controller reads format 2.
-    pub(crate) upgraded: bool,
     /// Entries of the controllers' log that some controller has applied.
     pub(crate) decided: usize,
     /// How far each controller's wall clock is ahead.
@@ -78,7 +76,6 @@ impl Env {
             group: BrokerName::parse("g").expect("a valid name"),
             seen: Vec::new(),
             kill_after_cut: None,
-            upgraded: !plan.setup.upgrades,
             decided: 0,
             conditions: [Condition::default(); NODES],
             story: plan.narrate.then(String::new),

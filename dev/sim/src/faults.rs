@@ -86,8 +86,9 @@ pub enum Fault {
     /// The controllers restart from that backup, on a whole network. Only while a master runs, because nothing
     /// else is certain to know what they have lost.
     RestoreControllers,
-    /// The last controller of format 1 has been replaced.
-    Upgrade,
+    /// Every process is killed, and every volume gets the files of a release of state format 1. Only for scripts
+    /// whose elections have the same winners in that format.
+    StopInFormat1,
 
     /// A group of two gets a third broker, with an empty volume and the configuration of the other two.
     AddMember,
@@ -132,9 +133,6 @@ pub(crate) fn seeded(rng: &mut Chance, setup: Setup) -> Vec<(u64, Fault)> {
     let mut kinds: Vec<u64> = (0..KINDS).filter(|_| rng.one_in(3)).collect();
     kinds.push(rng.between(0, KINDS - 1));
     let mut faults = Vec::new();
-    if setup.upgrades {
-        faults.push((rng.between(5000, 50_000), Fault::Upgrade));
-    }
     let mut at = rng.between(1000, 8000);
     while at < SEEDED_MILLIS {
         if rng.one_in(12) {

@@ -158,7 +158,6 @@ impl World {
             && matches!(partial, Partial::CutFromBrokers | Partial::Split);
         let victims = if partial == Partial::Split { 2 } else { 1 };
         self.checker.steady
-            && self.has_ids
             && self.controllers.iter().all(|one| one.up)
             && self.brokers.iter().all(|one| self.is_healthy(one))
             && self.brokers.len() >= self.env.setup.min_in_sync + victims

@@ -1,7 +1,6 @@
 //! Doing to the world what a fault says.
 //!
-//! **Invariant:** files are replaced or deleted only while their process is down. Volumes and the controllers'
-//! state are spared until a group that began in format 1 has its ids, because format 1 promises nothing there.
+//! **Invariant:** files are replaced or deleted only while their process is down.
 
 use rmq_controller_fsm::{Trigger, Unclean};
 
@@ -59,14 +58,11 @@ impl World {
             .narrate(format_args!("FAULT {fault:?} (master on host{master})"));
         self.hit_processes(fault);
         self.hit_network(fault);
-        if self.has_ids {
-            self.hit_volumes(fault);
-        }
+        self.hit_volumes(fault);
         self.checker.volumes_changed(&self.brokers);
         let own = self.brokers.iter().filter(|one| !one.volume.is_foreign());
         let mut records = own.filter_map(|one| one.volume.membership.as_ref());
-        self.lost_history |= self.has_ids
-            && self.checker.counts.promotions > 0
+        self.lost_history |= self.checker.counts.promotions > 0
             && self
                 .group()
                 .is_none_or(|group| group.log().history.is_none())
@@ -83,7 +79,7 @@ impl World {
         }
     }
 
-    fn kill(&mut self, node: Node) {
+    pub(crate) fn kill(&mut self, node: Node) {
         self.hosts[node].paused_until = 0;
         match node.checked_sub(CONTROLLERS) {
             Some(member) => self.brokers[member].kill(&mut self.env),
@@ -116,7 +112,6 @@ impl World {
                 self.hosts[self.node(target)].paused_until = self.env.now + millis;
             }
             Fault::ClockStep(controller, millis) => self.env.wall_clocks[controller] = millis,
-            Fault::Upgrade => self.env.upgraded = true,
             Fault::Switchover(target) => self.elect(self.member(target), Unclean::Forbidden),
             Fault::Force(target) => self.elect(self.member(target), Unclean::Acknowledged),
             Fault::Start(target) => self.start(self.node(target)),
@@ -186,7 +181,11 @@ impl World {
     }
 
     /// Every controller is killed and gets a volume on which `decided` entries are known to the checker.
-    fn replace_controllers(&mut self, decided: usize, make: impl Fn(Node, &Env) -> Controller) {
+    pub(crate) fn replace_controllers(
+        &mut self,
+        decided: usize,
+        make: impl Fn(Node, &Env) -> Controller,
+    ) {
         // Controllers without a record know the size of the group only from the brokers' configuration.
         self.env.setup.members = self.brokers.len();
         self.env.decided = decided;
@@ -271,6 +270,7 @@ impl World {
             Fault::RestoreControllers => {
                 self.restore_controllers();
             }
+            Fault::StopInFormat1 => self.stop_in_format_1(),
             Fault::AddMember => self.add_member(),
             Fault::Wipe(target) => {
                 self.replace_volume(self.member(target), Volume::default());

@@ -19,6 +19,7 @@ mod consumer;
 mod controller;
 mod env;
 mod faults;
+mod format1;
 mod impair;
 mod inject;
 mod message;
@@ -54,14 +55,12 @@ pub struct Setup {
     pub min_in_sync: usize,
     /// A record counts only once it is on the disk.
     pub sync_flush: bool,
-    /// The controllers stay in format 1 until [`Fault::Upgrade`].
-    pub upgrades: bool,
     /// A replica that lags for longer leaves the set (`maxLagTime`).
     pub lag_millis: u64,
 }
 
 impl Setup {
-    /// A group with asynchronous flush that takes writes with one member, under controllers in format 2.
+    /// A group with asynchronous flush that takes writes with one member.
     #[must_use]
     pub const fn new(members: usize, ack: AckPolicy) -> Self {
         Self {
@@ -69,7 +68,6 @@ impl Setup {
             ack,
             min_in_sync: 1,
             sync_flush: false,
-            upgrades: false,
             lag_millis: LAG_MILLIS,
         }
     }
@@ -113,9 +111,10 @@ impl Plan {
             ack,
             min_in_sync: rng.between(1, 2) as usize,
             sync_flush: rng.one_in(3),
-            upgrades: rng.one_in(8),
             lag_millis: LAG_MILLIS,
         };
+        // The seeds that tests name draw their faults from the number after this one.
+        rng.number();
         Self::scripted(seed, setup, faults::seeded(&mut rng, setup))
     }
 

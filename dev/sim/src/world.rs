@@ -55,8 +55,6 @@ pub(crate) struct World {
     /// Since everything was last mended there were only faults that must not disturb the group.
     pub(crate) mended: bool,
     pub(crate) disturbed_at: u64,
-    /// The group began in format 2, or every member has learnt its history id since the upgrade.
-    pub(crate) has_ids: bool,
     /// Every record of the group's history id was destroyed, so a snapshot may carry a former one.
     pub(crate) lost_history: bool,
     /// One partial fault has hit a healthy group that can do without its victim.
@@ -90,7 +88,6 @@ impl World {
             consumer: Consumer::default(),
             mended: true,
             disturbed_at: 0,
-            has_ids: !plan.setup.upgrades,
             lost_history: false,
             must_serve: false,
             slow_replica: None,
@@ -217,14 +214,6 @@ impl World {
 
     fn check_service(&mut self) {
         let now = self.env.now;
-        let named = |broker: &Broker| {
-            broker
-                .volume
-                .membership
-                .as_ref()
-                .is_some_and(|one| one.history.is_some())
-        };
-        self.has_ids |= self.brokers.iter().all(named);
         // The configuration follows once an added member has begun to copy the log.
         if self
             .brokers
@@ -234,7 +223,7 @@ impl World {
             self.env.setup.members = self.brokers.len();
         }
         let serves = now <= self.checker.last_acknowledged_at + STALL_MILLIS;
-        if self.checker.steady && !serves && self.has_ids {
+        if self.checker.steady && !serves {
             self.checker.fail(Violation::Stalled);
         }
         let paused_until = self.hosts.iter().map(|host| host.paused_until).max();

@@ -121,7 +121,7 @@ pub struct Heard {
     pub lease_millis: Option<u64>,
     /// The length of a lease, whoever holds it. Java's controllers report none.
     pub lease_length: Option<u64>,
-    /// The group's history and the epoch to fence. Java's controllers, and those in format 1, send none.
+    /// The group's history and the epoch to fence. Java's controllers send none.
     pub directive: Option<Directive>,
     /// The round of reports that the next heartbeat must repeat.
     pub round: u64,

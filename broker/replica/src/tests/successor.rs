@@ -30,7 +30,7 @@ fn leading(rule: AckRule, set: &[u64]) -> Master {
 }
 
 #[test]
-fn a_master_keeps_its_last_replica_even_if_older_controllers_name_it_as_slow() {
+fn a_master_keeps_its_last_replica_even_if_the_controllers_name_it_as_slow() {
     let directive = Directive {
         lagging: Some(Subset::default()),
         straggler: Some(Straggler {

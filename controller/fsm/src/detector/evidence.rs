@@ -211,7 +211,7 @@ pub(super) fn rank_by<K: Ord>(members: &mut Members, key: impl Fn(BrokerId, &Rep
 
 /// The winner, if enough members that have not restarted elect it.
 pub(super) fn unbroken_winner(group: &BrokerGroup, election: &Election) -> Option<BrokerId> {
-    match Ballot::new(group, election, election.guard?).choose() {
+    match Ballot::new(group, election).choose() {
         Ok((winner, Grounds::Unbroken)) => Some(winner),
         _ => None,
     }
@@ -255,12 +255,12 @@ impl Watch {
                     && known.epoch == group.epoch()
                     && known.set_epoch > group.set_epoch())
         };
-        self.fencing && self.members.iter().any(knows_more)
+        self.members.iter().any(knows_more)
     }
 }
 
 impl Member {
-    /// The newest decision that its heartbeat shows. Older releases show it only indirectly.
+    /// The newest decision that its heartbeat shows. Its fence and its log may be ahead of what it has stored.
     fn known(&self) -> GroupVersion {
         let report = self.report().unwrap_or_default();
         let written = if self.max_offset > 0 { self.epoch } else { 0 };
@@ -268,8 +268,6 @@ impl Member {
             epoch: report.fenced.max(MasterEpoch::new(written)),
             ..GroupVersion::default()
         };
-        let settled = self.ours.and_then(|ours| ours.settled);
-        let settled = settled.map(|(epoch, set_epoch)| GroupVersion { epoch, set_epoch });
-        report.known.max(seen).max(settled.unwrap_or_default())
+        report.known.max(seen)
     }
 }

@@ -13,7 +13,7 @@ use super::{
     watch::{Step, Watch},
 };
 use crate::{
-    command::{AckPolicy, Election, MasterStanding, ReplicaFacts, Trigger},
+    command::{Election, Guard, MasterStanding, ReplicaFacts, Trigger},
     config::Settings,
     elect::{Decision, decide},
 };
@@ -30,7 +30,7 @@ const LISTEN_MILLIS: u64 = 1000;
 const DECLINED_REST_MILLIS: u64 = 10_000;
 
 impl Asking<'_> {
-    /// An election among the `alive` members on these terms, without a guard, a cause or an expected epoch.
+    /// An election among the `alive` members on these terms, without anything that the leader knows of the epoch.
     pub(super) fn election(
         self,
         alive: BTreeMap<BrokerId, ReplicaFacts>,
@@ -45,7 +45,7 @@ impl Asking<'_> {
             alive,
             policy: self.policy,
             at: self.wall,
-            guard: None,
+            guard: Guard::default(),
             cause: None,
         }
     }
@@ -111,8 +111,7 @@ impl Watch {
     /// Whether this leader is too new to have heard every running member.
     fn is_listening(&self, step: &Step<'_>) -> bool {
         let mut registered = step.group.replicas().iter();
-        self.fencing
-            && step.now.since(self.began) < LISTEN_MILLIS
+        step.now.since(self.began) < LISTEN_MILLIS
             && registered.any(|(id, one)| !one.replaced && !self.members.contains_key(id))
     }
 
@@ -132,14 +131,11 @@ impl Watch {
         electors: BTreeMap<BrokerId, ReplicaFacts>,
     ) -> Option<Action> {
         let Step { now, group, .. } = *step;
-        // Without fences, nobody may be elected while the master can hold a lease.
-        let may_elect = self.fencing || self.is_lease_over(now);
-        if !may_elect || self.epoch.undecided.election || self.is_listening(step) {
+        if self.epoch.undecided.election || self.is_listening(step) {
             return None;
         }
         // Whoever is alive may have the longer log, so all of them are heard, but not for ever.
         let all_heard = electors.values().all(|facts| facts.fresh);
-        let by_quorum = matches!(group.ack(), AckPolicy::Quorum(_)) || group.unsettled().is_some();
         let election = step
             .asking()
             .election(electors, MasterStanding::Lost, Trigger::Leader);
@@ -148,7 +144,7 @@ impl Watch {
         self.leave_out_hung_members(group, &mut election);
         // A member fences only once the lease that it vouched for is over.
         let fence_max = step.settings.lease_millis + 2 * REPORTS_WAIT_MILLIS;
-        let fenced = !self.fencing || all_heard || now.since(since) >= fence_max;
+        let fenced = all_heard || now.since(since) >= fence_max;
         let has_waited = |winner| {
             let millis = if self.has_better_outlook(step, winner) {
                 SUCCESSOR_WAIT_MILLIS
@@ -159,9 +155,7 @@ impl Watch {
         };
         let is_due = match decide(group, &election) {
             Ok(Decision::Elect { winner, .. }) if self.would_decline(now, winner) => false,
-            Ok(Decision::Elect { winner, .. }) => {
-                all_heard || has_waited(Some(winner)) || !(by_quorum || self.fencing)
-            }
+            Ok(Decision::Elect { winner, .. }) => all_heard || has_waited(Some(winner)),
             Ok(Decision::Clear) => has_waited(None) && fenced && self.is_lease_over(now),
             Ok(Decision::Stay) | Err(_) => false,
         };

@@ -48,17 +48,18 @@ pub(super) fn holder_silence(
 }
 
 impl Watch {
-    /// What the leader knows beyond the members' reports, for an election in format 2.
-    pub(super) fn guard(&self, now: Moment, settings: &Settings) -> Option<Guard> {
+    /// What the leader knows beyond the members' reports, for an election.
+    pub(super) fn guard(&self, now: Moment, settings: &Settings) -> Guard {
         let waited = |since| now.since(since) >= settings.restart_wait_millis;
-        self.fencing.then(|| Guard {
+        Guard {
             confirmed: self.epoch.confirmed,
             waited: self.epoch.restart_wait_since.is_some_and(waited),
-        })
+            ..Guard::default()
+        }
     }
 
-    /// The instructions for `broker` in the response to its heartbeat, in format 2.
-    pub(super) fn directive(&self, group: &BrokerGroup, broker: BrokerId) -> Option<Directive> {
+    /// The instructions for `broker` in the response to its heartbeat.
+    pub(super) fn directive(&self, group: &BrokerGroup, broker: BrokerId) -> Directive {
         let log = group.log();
         let headless = group.master().is_none() && group.epoch() > MasterEpoch::default();
         // A master that served through the loss of the controllers is not fenced while it may be adopted.
@@ -66,7 +67,7 @@ impl Watch {
         let spared = log.rebuilding && !fences_rebuild;
         let ends = self.is_master_lost(group) || (headless && !spared);
         let holder = group.replicas().get(&broker).and_then(|one| one.holder);
-        self.fencing.then(|| Directive {
+        Directive {
             history: log.history,
             fence: ends.then_some(group.epoch()),
             elected: log.elected,
@@ -75,13 +76,13 @@ impl Watch {
             rebuilding: log.rebuilding,
             lagging: self.is_supervised(group).then(|| self.lagging()),
             straggler: self.straggler(),
-        })
+        }
     }
 
     /// Whether the master can get a lease from its replicas, so that the end of the controllers' lease proves nothing.
     pub(super) fn may_be_vouched_for(&self) -> bool {
         let master = self.master_member();
-        self.fencing && master.is_none_or(|master| master.report().is_some())
+        master.is_none_or(|master| master.report().is_some())
     }
 
     /// Whether a master whose connection was closed at `since` is gone: no replica is linked to it, and either a replica
@@ -146,14 +147,25 @@ impl Watch {
         asking.election(alive, MasterStanding::Lost, Trigger::Leader)
     }
 
+    /// The [outlook](Self::outlook) with this leader's guard.
+    fn guarded_outlook(
+        &self,
+        now: Moment,
+        name: &BrokerName,
+        group: &BrokerGroup,
+        settings: &Settings,
+    ) -> Election {
+        Election {
+            guard: self.guard(now, settings),
+            ..self.outlook(now, name, group)
+        }
+    }
+
     /// Whether an election that now gives `winner` would end better once every running member has fenced: with a
     /// log that extends an idle master's, or with a healthy member in place of a failed one.
     pub(super) fn has_better_outlook(&self, step: &Step<'_>, winner: Option<BrokerId>) -> bool {
-        let Some(guard) = self.guard(step.now, step.settings) else {
-            return false;
-        };
-        let outlook = self.outlook(step.now, step.name, step.group);
-        let ballot = Ballot::new(step.group, &outlook, guard);
+        let outlook = self.guarded_outlook(step.now, step.name, step.group, step.settings);
+        let ballot = Ballot::new(step.group, &outlook);
         let judged = winner.or(step.group.master());
         let report = judged.and_then(|id| outlook.alive.get(&id)?.member);
         let has_failed = report.is_some_and(|report| report.storage_failed);
@@ -163,7 +175,7 @@ impl Watch {
     /// Ends the epoch of a living master where its members' reports call for it.
     pub(super) fn review_reports(&mut self, step: &Step<'_>) {
         let (now, group) = (step.now, step.group);
-        let (Some(master), Some(guard)) = (group.master(), self.guard(now, step.settings)) else {
+        let Some(master) = group.master() else {
             return;
         };
         if self.epoch.phase.is_lost() {
@@ -179,10 +191,10 @@ impl Watch {
         if !reports.any(|report| report.storage_failed || report.ahead.is_some()) {
             return;
         }
-        let outlook = self.outlook(now, step.name, group);
+        let outlook = self.guarded_outlook(now, step.name, group, step.settings);
         let own = self.members.get(&master).filter(|own| own.is_alive(now));
         let own = own.and_then(Member::report);
-        let ballot = Ballot::new(group, &outlook, guard);
+        let ballot = Ballot::new(group, &outlook);
         if ballot.extending().is_some() {
             self.lose(now, LostReason::Superseded);
         } else if own.is_some_and(|own| own.storage_failed) && ballot.healthy_winner().is_some() {
@@ -193,11 +205,8 @@ impl Watch {
     /// Times the wait for restarted members. Once a group that is being rebuilt could elect a master, its members are
     /// asked to fence.
     pub(super) fn review_wait(&mut self, step: &Step<'_>) {
-        let Some(guard) = self.guard(step.now, step.settings) else {
-            return;
-        };
-        let outlook = self.outlook(step.now, step.name, step.group);
-        let choice = Ballot::new(step.group, &outlook, guard).choose();
+        let outlook = self.guarded_outlook(step.now, step.name, step.group, step.settings);
+        let choice = Ballot::new(step.group, &outlook).choose();
         match choice {
             Err(WaitCause::RestartedMembers) => {
                 self.epoch.restart_wait_since.get_or_insert(step.now);
@@ -223,11 +232,12 @@ impl Watch {
     pub(super) fn progress(&self, step: &Step<'_>) -> Option<Progress> {
         let (group, log) = (step.group, step.group.log());
         let master = self.members.get(&group.master()?)?.report();
-        let master = master.filter(|_| self.fencing && !self.is_master_lost(group))?;
-        let upgraded = |id| self.members.get(id).and_then(Member::report).is_some();
+        let master = master.filter(|_| !self.is_master_lost(group))?;
+        // A Java member cannot store a history id.
+        let is_ours = |id| self.members.get(id).and_then(Member::report).is_some();
         let named = log.history.is_none()
-            && group.set().iter().all(upgraded)
-            && self.alive(step.now, group).keys().all(upgraded);
+            && group.set().iter().all(is_ours)
+            && self.alive(step.now, group).keys().all(is_ours);
         let history = master.history.unwrap_or(HistoryId::from(master.volume));
         (named || self.epoch.confirmed > log.confirmed).then(|| Progress {
             group: step.name.clone(),
@@ -256,9 +266,8 @@ impl Watch {
         group: &BrokerGroup,
         settings: &Settings,
     ) -> Waiting {
-        let outlook = self.outlook(now, name, group);
-        let guard = self.guard(now, settings).unwrap_or_default();
-        let ballot = Ballot::new(group, &outlook, guard);
+        let outlook = self.guarded_outlook(now, name, group, settings);
+        let ballot = Ballot::new(group, &outlook);
         let cause = if group.epoch() == MasterEpoch::default() {
             first_wait(&ballot)
         } else {

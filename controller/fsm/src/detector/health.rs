@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     choose::Ballot,
-    command::{AckPolicy, Election, Guard, ReplicaFacts},
+    command::{AckPolicy, Election, ReplicaFacts},
     config::Settings,
     state::BrokerGroup,
 };
@@ -115,14 +115,13 @@ pub(super) fn is_old(since: Option<Moment>, now: Moment, millis: u64) -> bool {
 }
 
 impl Watch {
-    /// Whether these rules apply: no member of the set, and no connected one, is Java's or of an older release.
+    /// Whether these rules apply: no member of the set, and no connected one, is Java's.
     pub(super) fn is_supervised(&self, group: &BrokerGroup) -> bool {
-        self.fencing
-            && self.members.iter().all(|(id, member)| {
-                let is_registered = group.replicas().get(id).is_some_and(|one| !one.replaced);
-                let counts = group.set().contains(id) || (is_registered && member.connected);
-                !counts || member.health().is_some()
-            })
+        self.members.iter().all(|(id, member)| {
+            let is_registered = group.replicas().get(id).is_some_and(|one| !one.replaced);
+            let counts = group.set().contains(id) || (is_registered && member.connected);
+            !counts || member.health().is_some()
+        })
     }
 
     pub(super) fn master_health(&self) -> Option<HealthReport> {
@@ -158,7 +157,7 @@ impl Watch {
         if group.ack() == AckPolicy::Async {
             return;
         }
-        // Every release skips a member with failed storage if the others are enough for an election.
+        // An election skips a member with failed storage if the others are enough for an election.
         for (id, facts) in members {
             let is_skipped = cannot_work(*id, facts);
             if let Some(report) = &mut facts.member {
@@ -203,8 +202,8 @@ impl Watch {
         let responsive = self.responsive(asking.now, group, settings);
         let mut outlook = self.outlook(asking.now, asking.group, group);
         outlook.alive.retain(|id, _| responsive.contains_key(id));
-        // The master's newest confirm offset may be newer than the others' heartbeats.
-        let ballot = Ballot::new(group, &outlook, Guard::default());
+        // It has no guard, because the master's newest confirm offset may be newer than the others' heartbeats.
+        let ballot = Ballot::new(group, &outlook);
         ballot.healthy_winner().is_some()
     }
 

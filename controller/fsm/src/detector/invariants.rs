@@ -8,7 +8,7 @@ use super::{
     Action,
     member::Member,
     phase::{Phase, Rounds},
-    watch::{Step, Watch},
+    watch::Watch,
 };
 use crate::command::{Election, MasterStanding, Unclean};
 
@@ -50,7 +50,7 @@ impl Watch {
     }
 
     /// Asserts what must hold of the elections among the `actions` that a tick of this group has added.
-    pub(super) fn check_actions(&self, step: &Step<'_>, actions: &[Action]) {
+    pub(super) fn check_actions(&self, actions: &[Action]) {
         let mut elections = actions.iter().filter_map(|action| match action {
             Action::Elect(election) => Some(election),
             _ => None,
@@ -66,12 +66,6 @@ impl Watch {
             election.policy.unclean,
             Unclean::Forbidden,
             "the leader never starts an unclean election by itself"
-        );
-        assert!(
-            self.fencing
-                || election.standing != MasterStanding::Lost
-                || self.is_lease_over(step.now),
-            "without fences, a successor was proposed while the master may hold a lease"
         );
         self.check_election(election);
     }

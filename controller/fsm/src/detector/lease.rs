@@ -100,8 +100,7 @@ impl Watch {
     fn note_master_report(&mut self, ours: &OurHeartbeat) {
         let epoch = &mut self.epoch;
         epoch.lease.incarnation.get_or_insert(ours.incarnation);
-        let led = ours.member.and_then(|report| report.led);
-        if let Some(led) = led.filter(|led| led.epoch == epoch.number) {
+        if let Some(led) = ours.member.led.filter(|led| led.epoch == epoch.number) {
             epoch.confirmed = epoch.confirmed.max(led.confirmed);
         }
     }
@@ -109,7 +108,7 @@ impl Watch {
     /// Whether a heartbeat from the master's broker id ends the epoch. `log_epoch` is the last epoch in the sender's log.
     fn ending(&self, ours: &OurHeartbeat, log_epoch: i32) -> Option<Ending> {
         let epoch = self.epoch.number;
-        let report = ours.member.unwrap_or_default();
+        let report = ours.member;
         let is_same_process = self.epoch.lease.incarnation == Some(ours.incarnation);
         let reason = if !is_same_process || ours.declined == Some(epoch) {
             LostReason::Restarted
@@ -122,8 +121,8 @@ impl Watch {
         };
         // A process at another address, or a new one that lacks the epoch, may run on a copy of the volume,
         // beside the one that has the lease.
-        let lacks_epoch = !is_same_process && ours.member.is_some() && log_epoch < epoch.get();
-        let may_be_copy = self.fencing && (lacks_epoch || report.continuity == Continuity::Moved);
+        let lacks_epoch = !is_same_process && log_epoch < epoch.get();
+        let may_be_copy = lacks_epoch || report.continuity == Continuity::Moved;
         Some(Ending {
             reason,
             proves_stop: !may_be_copy,

@@ -36,9 +36,9 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// The broker's report about its log and health. Brokers that cannot fence send none.
+    /// The broker's report about its log and health. Java brokers send none.
     pub(super) fn report(&self) -> Option<MemberReport> {
-        self.ours?.member
+        self.ours.map(|ours| ours.member)
     }
 
     pub(super) fn is_alive(&self, now: Moment) -> bool {
@@ -50,15 +50,14 @@ impl Member {
     }
 
     /// The heartbeat as an election sees it. It is `fresh` if it was sent after `round` began.
-    fn facts(&self, round: Option<Round>, fencing: bool) -> ReplicaFacts {
+    fn facts(&self, round: Option<Round>) -> ReplicaFacts {
         let fresh = round.is_some_and(|round| match self.ours {
             Some(ours) => ours.round >= round.number,
             None => self.heard_at.since(round.began) >= JAVA_REPORT_AGE_MAX_MILLIS,
         });
-        let member = self.report().filter(|_| fencing);
         ReplicaFacts {
-            member,
-            incarnation: member.and(self.incarnation()),
+            member: self.report(),
+            incarnation: self.incarnation(),
             epoch: self.epoch,
             max_offset: self.max_offset,
             priority: self.priority,
@@ -86,7 +85,6 @@ impl Watch {
         let incarnation = heartbeat.ours.map(|ours| ours.incarnation);
         let known = self.members.get(&heartbeat.broker);
         let same_process = known.filter(|known| known.incarnation() == incarnation);
-        let report = heartbeat.ours.and_then(|ours| ours.member);
         let member = Member {
             first_heard_at: same_process.map_or(now, |known| known.first_heard_at),
             heard_at: now,
@@ -97,7 +95,7 @@ impl Watch {
             max_offset: heartbeat.max_offset,
             priority: heartbeat.priority,
             ours: heartbeat.ours,
-            connected: !report.is_some_and(|report| report.leaving),
+            connected: !heartbeat.ours.is_some_and(|ours| ours.member.leaving),
         };
         self.members.insert(heartbeat.broker, member);
         if Some(heartbeat.broker) == self.epoch.master {
@@ -145,7 +143,7 @@ impl Watch {
         self.members
             .iter()
             .filter(|(id, member)| member.is_alive(now) && holds_id(id, member))
-            .map(|(id, member)| (*id, member.facts(round, self.fencing)))
+            .map(|(id, member)| (*id, member.facts(round)))
             .collect()
     }
 }

@@ -56,8 +56,8 @@ pub struct OurHeartbeat {
     pub declined: Option<MasterEpoch>,
     /// See [`crate::ReplicaFacts::may_lack`].
     pub may_lack: bool,
-    /// The report about the broker's log and health. Brokers that cannot fence send none.
-    pub member: Option<MemberReport>,
+    /// The report about the broker's log and health.
+    pub member: MemberReport,
 }
 
 /// The response to a heartbeat.
@@ -69,8 +69,8 @@ pub struct Answer {
     pub lease: bool,
     /// The latest round of reports, which the broker repeats in its next heartbeat.
     pub round: u64,
-    /// Instructions for the member, such as an epoch to fence. Only format 2 has them.
-    pub directive: Option<Directive>,
+    /// Instructions for the member, such as an epoch to fence.
+    pub directive: Directive,
 }
 
 /// Why a group has no master.

@@ -6,7 +6,7 @@
 //! time.
 //!
 //! **Invariant:** a member counts as an elector only if the old master can acknowledge nothing more with its
-//! help. Either the member has fenced the epoch (format 2), or it reported after the master's lease ended:
+//! help. Either the member has fenced the epoch, or it is Java's and reported after the master's lease ended:
 //! the lease ran out, or the master said goodbye, was restarted or said that it is fenced. From the moment a
 //! master is judged lost, no heartbeat of its epoch is confirmed. A closed connection proves nothing, because
 //! a proxy can close it while both ends live: it only starts a check. Only milliseconds of this process' own
@@ -15,8 +15,8 @@
 //! # How a shell drives it
 //!
 //! - For each heartbeat, whoever leads: [`LastHeard::note`], for brokers send theirs to every controller.
-//! - On becoming leader, once the first entry of the term is applied: [`Detector::lead`]. Earlier
-//!   leaders' proposals are by then in the state or lost.
+//! - On becoming leader, once the first entry of the term is applied and [`State::is_upgraded`]: [`Detector::lead`].
+//!   Earlier leaders' proposals are by then in the state or lost.
 //! - For each heartbeat: [`Detector::heartbeat`] with the time of receipt; then, once a round of
 //!   messages that *began after the receipt* has shown a majority that still follows (one round
 //!   serves all heartbeats that wait), [`Detector::confirm`] says what to answer.
@@ -60,7 +60,7 @@ mod watch;
 
 use std::collections::BTreeMap;
 
-use rmq_types::{BrokerId, BrokerName, MasterEpoch, Moment, Timestamp};
+use rmq_types::{BrokerId, BrokerName, MasterEpoch, Moment, Timestamp, member::Directive};
 
 use crate::{
     command::{MasterStanding, Trigger},
@@ -115,6 +115,7 @@ impl Detector {
         state: &State,
         heard: &LastHeard,
     ) -> Self {
+        debug_assert!(state.is_upgraded(), "a leader upgrades the state first");
         let mut detector = Self {
             settings,
             rounds: Rounds::of_term(term),
@@ -123,7 +124,7 @@ impl Detector {
             recorded_at: now,
         };
         for (name, group) in state.groups() {
-            let watch = watch(&mut detector.groups, state, name);
+            let watch = detector.groups.entry(name.clone()).or_default();
             watch.follow(now, group, &detector.settings);
             if let Some((broker, at)) = heard.0.get(name)
                 && group.master() == Some(*broker)
@@ -148,7 +149,7 @@ impl Detector {
         {
             return;
         }
-        let watch = watch(&mut self.groups, state, &heartbeat.group);
+        let watch = self.groups.entry(heartbeat.group.clone()).or_default();
         watch.follow(now, group, &self.settings);
         watch.heartbeat(now, &self.settings, heartbeat);
         #[cfg(debug_assertions)]
@@ -164,11 +165,11 @@ impl Detector {
                 epoch: MasterEpoch::default(),
                 lease: false,
                 round,
-                directive: None,
+                directive: Directive::default(),
             };
         };
         let registered = !self.must_register(state, heartbeat);
-        let watch = watch(&mut self.groups, state, &heartbeat.group);
+        let watch = self.groups.entry(heartbeat.group.clone()).or_default();
         let lease = registered && watch.grant_lease(received, group, &self.settings, heartbeat);
         #[cfg(debug_assertions)]
         watch.check_invariants(self.rounds);
@@ -185,13 +186,13 @@ impl Detector {
     /// and would make old reports look new; a registration resets it.
     #[must_use]
     pub fn must_register(&self, state: &State, heartbeat: &Heartbeat) -> bool {
-        let Some(ours) = heartbeat.ours.filter(|ours| ours.member.is_some()) else {
+        let Some(ours) = heartbeat.ours else {
             return false;
         };
         let group = state.group(&heartbeat.group);
         let holder = group.and_then(|group| group.replicas().get(&heartbeat.broker)?.holder);
         let holds = holder.is_some_and(|holder| holder.incarnation == ours.incarnation);
-        state.is_fencing() && (!holds || ours.round > self.rounds.latest())
+        !holds || ours.round > self.rounds.latest()
     }
 
     /// A proposed [`Action::Rebuild`] was applied, or will never be.
@@ -225,7 +226,7 @@ impl Detector {
         let mut progress = Vec::new();
         self.groups.retain(|name, _| state.group(name).is_some());
         for (name, group) in state.groups() {
-            let watch = watch(&mut self.groups, state, name);
+            let watch = self.groups.entry(name.clone()).or_default();
             watch.follow(now, group, &self.settings);
             let step = watch::Step {
                 now,
@@ -240,7 +241,7 @@ impl Detector {
             #[cfg(debug_assertions)]
             watch.check_invariants(self.rounds);
             #[cfg(debug_assertions)]
-            watch.check_actions(&step, &actions[earlier..]);
+            watch.check_actions(&actions[earlier..]);
             if records {
                 progress.extend(watch.progress(&step));
             }
@@ -286,7 +287,7 @@ impl Detector {
             let election = asking.election(BTreeMap::new(), MasterStanding::Lost, trigger);
             return Asked::Propose(election);
         };
-        let watch = watch(&mut self.groups, state, asking.group);
+        let watch = self.groups.entry(asking.group.clone()).or_default();
         watch.follow(asking.now, known, &self.settings);
         let asked =
             watch.request_election(asking, known, &self.settings, &mut self.rounds, trigger);
@@ -307,15 +308,4 @@ impl Detector {
             watch.check_invariants(self.rounds);
         }
     }
-}
-
-/// The watch over a group, which is created if there is none.
-fn watch<'a>(
-    groups: &'a mut BTreeMap<BrokerName, Watch>,
-    state: &State,
-    name: &BrokerName,
-) -> &'a mut Watch {
-    let watch = groups.entry(name.clone()).or_default();
-    watch.fencing = state.is_fencing();
-    watch
 }

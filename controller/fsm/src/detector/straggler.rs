@@ -41,7 +41,6 @@ impl Watch {
     }
 
     /// The replica that is much slower than a healthy master, if it is the only one. Several hint at a common cause.
-    /// The last replica of the set is never named, because masters of 0.4.0 would remove it.
     fn find_slow_replica(&self, step: &Step<'_>) -> Option<Straggler> {
         let own = self.master_health()?;
         if own.impairment.is_some() || !own.moves_when_slow {
@@ -57,8 +56,6 @@ impl Watch {
         let is_named = self.straggler().is_some_and(|it| it.id == id);
         let is_worse = is_named || own.delay_millis.saturating_mul(BETTER_FACTOR) <= millis;
         let stands_out = is_worse && slow.next().is_none() && self.is_supervised(step.group);
-        let mut replicas = step.group.set().iter();
-        let has_other = replicas.any(|other| *other != id && Some(*other) != step.group.master());
-        (stands_out && has_other).then_some(Straggler { id, kind })
+        stands_out.then_some(Straggler { id, kind })
     }
 }

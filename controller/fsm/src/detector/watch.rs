@@ -25,8 +25,6 @@ use crate::{
 /// The leader's knowledge of one broker group.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watch {
-    /// A copy of [`crate::State::is_fencing`]: members fence an epoch before they count as electors.
-    pub(super) fencing: bool,
     /// When this leader began to watch the group.
     pub(super) began: Moment,
     /// The newest heartbeat of each member.

@@ -33,10 +33,7 @@ impl Leader {
         let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_le_bytes().repeat(4));
         let acks = [AckPolicy::Async, AckPolicy::AllInSync, AckPolicy::Quorum(2)];
         let ack = acks[seed as usize % 3];
-        let mut state = three(ack);
-        if !seed.is_multiple_of(4) {
-            apply(&mut state, &Command::Upgrade);
-        }
+        let state = three(ack);
         let now = Moment::from_millis(0);
         let settings = Settings {
             ack,
@@ -158,7 +155,7 @@ impl Leader {
             settled: Some((MasterEpoch::new(epoch), SyncStateSetEpoch::new(set_epoch))),
             declined: self.rarely().then_some(MasterEpoch::new(epoch)),
             may_lack: self.rarely(),
-            member: (!self.rarely()).then(|| self.report(broker)),
+            member: self.report(broker),
         };
         let heartbeat = Heartbeat {
             group: group(),
@@ -176,9 +173,8 @@ impl Leader {
         self.detector.heartbeat(self.now, &self.state, &heartbeat);
         let answer = self.detector.confirm(self.now, &self.state, &heartbeat);
         self.round = answer.round;
-        let fence = answer.directive.and_then(|directive| directive.fence);
         assert!(
-            !answer.lease || fence.is_none(),
+            !answer.lease || answer.directive.fence.is_none(),
             "a master whose epoch is being fenced got a lease"
         );
     }

@@ -5,13 +5,14 @@
 use crate::rig::{self, group, id, ids, three};
 use proptest::prelude::*;
 use rmq_controller_fsm::{
-    AckPolicy, Asked, Asking, Command, Detector, Election, ElectionPolicy, MasterStanding, Outcome,
-    Settings, State, Trigger, apply,
+    AckPolicy, Asked, Asking, Command, Detector, Election, ElectionPolicy, Enroll, MasterStanding,
+    Outcome, RegisterBroker, Settings, State, Trigger, apply,
     detector::{Action, ConnectionId, Heartbeat, LastHeard, LostReason, OurHeartbeat},
     settings_of,
 };
 use rmq_types::{
-    BrokerId, MasterEpoch, Moment, SyncStateSetEpoch, Timestamp, member::MemberReport,
+    BrokerId, MasterEpoch, Moment, SyncStateSetEpoch, Timestamp,
+    member::{Claim, Continuity, MemberReport, VolumeId},
 };
 
 /// A leader with its state and three brokers, each on a connection of its own number.
@@ -26,9 +27,31 @@ fn at(millis: u64) -> Moment {
     Moment::from_millis(millis)
 }
 
+fn enroll(state: &mut State, broker: u64, incarnation: u64) {
+    let enroll = Enroll {
+        registration: RegisterBroker {
+            cluster: rig::cluster(),
+            group: group(),
+            broker: id(broker),
+            address: format!("10.0.0.{broker}:10911"),
+            master_alive: true,
+        },
+        claim: Claim {
+            volume: VolumeId(broker),
+            incarnation,
+            ..Claim::default()
+        },
+        at: Timestamp::from_millis(0),
+    };
+    assert_eq!(apply(state, &Command::Enroll(enroll)).code(), 0);
+}
+
 impl Leader {
     fn new(ack: AckPolicy) -> Self {
         let mut state = three(ack);
+        for broker in 1..=3 {
+            enroll(&mut state, broker, 1);
+        }
         let text = match ack {
             AckPolicy::Async => "Async".to_owned(),
             AckPolicy::AllInSync => "AllInSync".to_owned(),
@@ -43,6 +66,14 @@ impl Leader {
             sequence: 0,
             settings,
         }
+    }
+
+    /// The same, but broker 1 is Java's.
+    fn with_java_master(ack: AckPolicy) -> Self {
+        let mut leader = Self::new(ack);
+        let register = rig::register(1, "10.0.0.1:10911");
+        assert_eq!(apply(&mut leader.state, &register).code(), 0);
+        leader
     }
 
     /// Another controller leads, which has heard so much.
@@ -67,10 +98,39 @@ impl Leader {
 
     /// A heartbeat that is received and confirmed at once; whether it got a lease.
     fn hear(&mut self, now: u64, broker: u64, ours: OurHeartbeat) -> bool {
-        let heartbeat = self.beat(broker, Some(ours));
+        self.hear_any(now, broker, Some(ours))
+    }
+
+    /// The same, from a Java broker if `ours` is absent.
+    fn hear_any(&mut self, now: u64, broker: u64, ours: Option<OurHeartbeat>) -> bool {
+        let heartbeat = self.beat(broker, ours);
         self.detector.heartbeat(at(now), &self.state, &heartbeat);
         let answer = self.detector.confirm(at(now), &self.state, &heartbeat);
         answer.lease
+    }
+
+    /// The next heartbeat of a broker that has the leader's latest response: it repeats the round, and has fenced
+    /// what it was asked to.
+    fn obedient(&mut self, now: u64, broker: u64) -> OurHeartbeat {
+        let heartbeat = self.beat(broker, Some(one(0)));
+        let answer = self.detector.confirm(at(now), &self.state, &heartbeat);
+        let mut ours = one(answer.round);
+        ours.member.fenced = answer.directive.fence.unwrap_or_default();
+        ours
+    }
+
+    fn hear_obedient(&mut self, now: u64, broker: u64) {
+        let ours = self.obedient(now, broker);
+        self.hear(now, broker, ours);
+    }
+
+    /// The elections that are proposed at `now` if both replicas respond at once.
+    fn failovers(&mut self, now: u64) -> Vec<Election> {
+        let mut elections = self.elections(now);
+        self.hear_obedient(now, 2);
+        self.hear_obedient(now, 3);
+        elections.extend(self.elections(now));
+        elections
     }
 
     fn hear_all(&mut self, now: u64) {
@@ -81,16 +141,17 @@ impl Leader {
 
     /// Broker 1 says goodbye, which ends its lease at once.
     fn master_leaves(&mut self, now: u64) {
-        let member = Some(MemberReport {
-            leaving: true,
-            ..MemberReport::default()
-        });
-        self.hear(now, 1, OurHeartbeat { member, ..one(0) });
+        let mut ours = one(0);
+        ours.member.leaving = true;
+        self.hear(now, 1, ours);
     }
 
+    /// The actions that are due, except the periodic record of progress.
     fn tick(&mut self, now: u64) -> Vec<Action> {
         let wall = Timestamp::from_millis(0);
-        self.detector.tick(at(now), wall, &self.state)
+        let mut actions = self.detector.tick(at(now), wall, &self.state);
+        actions.retain(|action| !matches!(action, Action::Record(_)));
+        actions
     }
 
     fn elections(&mut self, now: u64) -> Vec<Election> {
@@ -132,11 +193,13 @@ fn one(round: u64) -> OurHeartbeat {
     OurHeartbeat {
         incarnation: 1,
         round,
+        member: MemberReport {
+            continuity: Continuity::Unbroken,
+            ..MemberReport::default()
+        },
         ..OurHeartbeat::default()
     }
 }
-
-const NEW_ROUND: u64 = u64::MAX;
 
 #[test]
 fn a_silent_master_is_lost_after_the_detection_time_and_not_before() {
@@ -152,10 +215,8 @@ fn a_silent_master_is_lost_after_the_detection_time_and_not_before() {
         reason: LostReason::Silence,
     };
     assert_eq!(actions[0], lost);
-    let Some(Action::Elect(election)) = actions.last() else {
-        panic!("no election in {actions:?}");
-    };
-    assert_eq!(leader.hold(election.clone()).code(), 0);
+    let election = leader.failovers(6001).pop().unwrap();
+    assert_eq!(leader.hold(election).code(), 0);
     // 3 has the longer log.
     assert_eq!(leader.master(), Some(id(3)));
     assert_eq!(leader.tick(6002), []);
@@ -169,8 +230,8 @@ fn a_new_leader_that_heard_nobody_starts_every_timer_afresh() {
     for broker in 2..=3 {
         leader.hear(9000, broker, one(0));
     }
-    assert_eq!(leader.elections(10_000), []);
-    assert_eq!(leader.elections(10_001).len(), 1);
+    assert_eq!(leader.failovers(10_000), []);
+    assert_eq!(leader.failovers(10_001).len(), 1);
 }
 
 #[test]
@@ -193,7 +254,7 @@ fn a_new_leader_counts_silence_that_it_heard_itself_as_far_as_old_leases_allow()
         leader.follow(10_000, &heard);
         leader.hear(10_100, 2, one(0));
         leader.hear(10_100, 3, one(0));
-        let elected = (10_100..20_000).find(|now| !leader.elections(*now).is_empty());
+        let elected = (10_100..20_000).find(|now| !leader.failovers(*now).is_empty());
         assert_eq!(elected, Some(elects_at), "{broker} was heard at {heard_at}");
     }
 }
@@ -210,8 +271,8 @@ fn a_lease_from_before_the_times_were_shortened_is_waited_for() {
     assert!(leader.hear(1000, 1, one(0)));
     leader.detector.set_settings(leader.settings);
     leader.hear(10_000, 2, one(0));
-    assert_eq!(leader.elections(11_000), []);
-    assert_eq!(leader.elections(11_001).len(), 1);
+    assert_eq!(leader.failovers(11_000), []);
+    assert_eq!(leader.failovers(11_001).len(), 1);
 }
 
 #[test]
@@ -282,11 +343,8 @@ fn a_master_that_comes_back_within_the_grace_keeps_its_epoch() {
 
 #[test]
 fn a_java_master_that_closes_its_connection_proves_nothing() {
-    let mut leader = Leader::new(AckPolicy::AllInSync);
-    let heartbeat = leader.beat(1, None);
-    leader
-        .detector
-        .heartbeat(at(1000), &leader.state, &heartbeat);
+    let mut leader = Leader::with_java_master(AckPolicy::AllInSync);
+    leader.hear_any(1000, 1, None);
     leader.hear(1000, 2, one(0));
     leader
         .detector
@@ -313,12 +371,15 @@ fn the_death_of_a_replica_elects_nobody() {
 fn a_master_started_anew_does_not_go_on_in_its_old_epoch() {
     let mut leader = Leader::new(AckPolicy::AllInSync);
     leader.hear_all(1000);
+    enroll(&mut leader.state, 1, 2);
     let again = OurHeartbeat {
         incarnation: 2,
         ..OurHeartbeat::default()
     };
     assert!(!leader.hear(1500, 1, again));
-    let election = leader.elections(1501).pop().unwrap();
+    // The new process is waited for, because it is alive and has not fenced the epoch.
+    assert_eq!(leader.failovers(1501), []);
+    let election = leader.failovers(1900).pop().unwrap();
     leader.hold(election);
     assert_eq!(leader.master(), Some(id(3)));
 }
@@ -345,11 +406,11 @@ fn with_a_quorum_an_election_waits_for_reports_made_after_the_masters_end() {
     assert_eq!(*brokers, ids(&[2, 3]));
     let round = *round;
     assert_eq!(leader.tick(1102), []);
-    // What was on the way already says nothing about the end.
-    leader.hear(1110, 2, one(round - 1));
-    leader.hear(1110, 3, one(round));
+    // A report without the fence says nothing about the end.
+    leader.hear(1110, 2, one(round));
+    leader.hear_obedient(1110, 3);
     assert_eq!(leader.elections(1111), []);
-    leader.hear(1120, 2, one(round));
+    leader.hear_obedient(1120, 2);
     let election = leader.elections(1121).pop().unwrap();
     assert_eq!(leader.hold(election).code(), 0);
     assert_eq!(leader.master(), Some(id(3)));
@@ -366,36 +427,39 @@ fn where_nobody_can_be_elected_the_group_loses_its_master_once_and_gets_one_when
     for millis in 1601..1700 {
         assert_eq!(leader.elections(millis), []);
     }
-    leader.hear(2000, 2, one(NEW_ROUND));
+    leader.hear_obedient(2000, 2);
     assert_eq!(leader.elections(2001), []);
-    leader.hear(2002, 3, one(NEW_ROUND));
+    leader.hear_obedient(2002, 3);
     let election = leader.elections(2003).pop().unwrap();
     assert_eq!(leader.hold(election).code(), 0);
 }
 
 #[test]
-fn a_living_master_is_replaced_only_after_its_lease_or_its_fence() {
-    let mut leader = Leader::new(AckPolicy::AllInSync);
-    leader.hear_all(1000);
+fn a_living_java_master_is_replaced_only_after_its_lease() {
+    let mut leader = Leader::with_java_master(AckPolicy::AllInSync);
+    let hear_all = |leader: &mut Leader, now| {
+        leader.hear_any(now, 1, None);
+        leader.hear_obedient(now, 2);
+        leader.hear_obedient(now, 3);
+    };
+    hear_all(&mut leader, 1000);
     let Asked::Wait(until) = leader.ask(1100, Trigger::Designated(id(2))) else {
         panic!("elected beside a lease");
     };
     assert!(until > at(1000 + leader.settings.lease_millis));
     assert!(
-        !leader.hear(1500, 1, one(0)),
+        !leader.hear_any(1500, 1, None),
         "a lease was granted while it was taken"
     );
     assert!(matches!(
         leader.ask(4000, Trigger::Designated(id(2))),
         Asked::Wait(_)
     ));
-    leader.hear_all(4001);
+    hear_all(&mut leader, 4001);
     // What was said before the lease ended may miss what was acknowledged with it.
     let asked = leader.ask(4002, Trigger::Designated(id(2)));
     assert!(matches!(asked, Asked::Wait(_)));
-    for broker in 1..=3 {
-        leader.hear(4010, broker, one(NEW_ROUND));
-    }
+    hear_all(&mut leader, 4010);
     let Asked::Propose(election) = leader.ask(4500, Trigger::Designated(id(2))) else {
         panic!("the lease is over");
     };
@@ -419,15 +483,9 @@ fn a_fenced_master_is_replaced_at_once() {
     ));
     leader.tick(1101);
     for broker in 1..=3 {
-        let fenced = broker == 1;
-        leader.hear(
-            1110,
-            broker,
-            OurHeartbeat {
-                fenced,
-                ..one(NEW_ROUND)
-            },
-        );
+        let mut ours = leader.obedient(1110, broker);
+        ours.fenced = broker == 1;
+        leader.hear(1110, broker, ours);
     }
     let Asked::Propose(election) = leader.ask(1111, Trigger::Designated(id(3))) else {
         panic!("the master is fenced and all have reported");
@@ -469,10 +527,12 @@ fn after_the_death_of_a_fenced_master_the_others_are_heard_anew() {
         .detector
         .closed(at(1111), &leader.state, ConnectionId(1));
     assert!(waits(&mut leader, 1112), "2 lacks what was acknowledged");
-    report(&mut leader, 4001, &[(2, 100), (3, 200)]);
-    assert!(waits(&mut leader, 4002), "3 has more");
-    report(&mut leader, 4010, &[(2, 200), (3, 200)]);
-    assert!(!waits(&mut leader, 4011));
+    assert!(waits(&mut leader, 4002), "its replicas may vouch for it");
+    // Its silence ends the switchover, and 3 has the longer log.
+    assert_eq!(leader.failovers(6110), []);
+    let election = leader.failovers(6111).pop().unwrap();
+    assert_eq!(leader.hold(election).code(), 0);
+    assert_eq!(leader.master(), Some(id(3)));
 }
 
 #[test]
@@ -521,8 +581,8 @@ fn a_master_that_says_its_set_is_settled_has_it_recorded_once() {
     leader.hear_all(1000);
     leader.master_leaves(1100);
     leader.tick(1101);
-    leader.hear(1102, 2, one(NEW_ROUND));
-    leader.hear(1102, 3, one(NEW_ROUND));
+    leader.hear_obedient(1102, 2);
+    leader.hear_obedient(1102, 3);
     let election = leader.elections(1103).pop().unwrap();
     leader.hold(election);
     let settled = OurHeartbeat {
@@ -574,11 +634,11 @@ proptest! {
                     if leader.hear(now, 1, one(0)) {
                         lease_until = lease_until.max(sent + leader.settings.lease_millis);
                     }
-                    leader.hear(now, 2, one(NEW_ROUND));
+                    leader.hear_obedient(now, 2);
                 }
                 3 => { leader.ask(now, Trigger::Designated(id(2))); }
                 4 => leader.detector.keep(&group()),
-                _ => { leader.hear(now, 3, one(NEW_ROUND)); }
+                _ => leader.hear_obedient(now, 3),
             }
             let proposed = leader.elections(now);
             let asked = match leader.ask(now, Trigger::Broker(id(3))) {

@@ -1,7 +1,8 @@
-//! Format 2: who is asked to fence, whose log an election relies on, and what a group waits for.
+//! Who is asked to fence, whose log an election relies on, and what a group waits for.
 
 mod copies;
 mod forget;
+mod format1;
 mod health;
 
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ struct Member {
     report: MemberReport,
 }
 
-/// A group of three in format 2, led by broker 1 in epoch 1, with its controllers' leader.
+/// A group of three, led by broker 1 in epoch 1, with its controllers' leader.
 struct World {
     state: State,
     detector: Detector,
@@ -65,17 +66,20 @@ fn enroll_at(host: u64, broker: u64, claim: Claim) -> Command {
 }
 
 impl World {
-    fn new(ack: AckPolicy) -> Self {
-        let mut state = three(ack);
-        apply(&mut state, &Command::Upgrade);
+    /// A new leader of `state`, while no broker runs.
+    fn stopped(state: State) -> Self {
         let (settings, heard) = (settings_of(&state), LastHeard::default());
-        let mut world = Self {
+        Self {
             detector: Detector::lead(settings, Moment::default(), 1, &state, &heard),
             state,
             members: BTreeMap::new(),
             incarnations: BTreeMap::new(),
             now: 0,
-        };
+        }
+    }
+
+    fn new(ack: AckPolicy) -> Self {
+        let mut world = Self::stopped(three(ack));
         for broker in 1..=3 {
             let report = &mut world.start(broker, 1000).report;
             report.continuity = Continuity::Unbroken;
@@ -176,7 +180,7 @@ impl World {
                         sequence: self.now,
                         may_lack: member.may_lack,
                         declined: declined.map(|(_, epoch)| epoch),
-                        member: Some(member.report),
+                        member: member.report,
                         round: member.answer.map_or(0, |answer| answer.round),
                         fenced: member.answer.is_some_and(|answer| !answer.lease),
                         settled: None,
@@ -185,8 +189,7 @@ impl World {
                 self.detector.heartbeat(now, &self.state, &heartbeat);
                 let answer = self.detector.confirm(now, &self.state, &heartbeat);
                 member.answer = Some(answer);
-                let fence = answer.directive.and_then(|directive| directive.fence);
-                let fence = fence.filter(|_| !member.is_slow);
+                let fence = answer.directive.fence.filter(|_| !member.is_slow);
                 member.report.fenced = fence.unwrap_or(member.report.fenced);
             }
             for action in self
@@ -461,16 +464,11 @@ fn controllers_without_state_continue_above_the_highest_epoch_and_id_that_a_memb
 }
 
 #[test]
-fn a_state_is_written_in_format_1_until_it_is_upgraded_and_both_formats_read_back() {
-    let old = three(QUORUM);
-    let text = serde_json::to_string(&Snapshot::of(&old)).unwrap();
-    assert!(text.contains("\"version\":1"), "{text}");
-    for added in ["fencing", "holder", "replaced", "\"log\"", "incomplete"] {
-        assert!(!text.contains(added), "{added} in {text}");
-    }
+fn a_snapshot_keeps_the_holders_and_what_is_known_of_the_log() {
     let new = World::new(QUORUM).state;
     let text = serde_json::to_string(&Snapshot::of(&new)).unwrap();
     assert!(text.contains("\"version\":2"), "{text}");
+    assert!(text.contains("\"fencing\":true"), "{text}");
     let stored: StoredSnapshot = serde_json::from_str(&text).unwrap();
     assert_eq!(stored.into_state(), Ok(new));
 }
@@ -628,7 +626,7 @@ fn a_member_that_repeats_a_round_of_controllers_before_a_restore_must_register_a
         ours: Some(OurHeartbeat {
             incarnation: 1,
             round,
-            member: Some(MemberReport::default()),
+            member: MemberReport::default(),
             ..OurHeartbeat::default()
         }),
     };

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::rig::{self, id, ids};
 use proptest::prelude::*;
 use rmq_controller_fsm::{
-    AckPolicy, AlterSyncStateSet, ApplyBrokerId, Clean, CleanBrokerData, Command, Election,
-    ElectionPolicy, MasterStanding, Outcome, RegisterBroker, ReplicaFacts, Settle, Snapshot, State,
-    StoredSnapshot, Trigger, Unclean, apply,
+    AckPolicy, AlterSyncStateSet, ApplyBrokerId, BrokerGroup, Clean, CleanBrokerData, Command,
+    Election, ElectionPolicy, Guard, MasterStanding, Outcome, RegisterBroker, ReplicaFacts, Settle,
+    Snapshot, State, StoredSnapshot, Trigger, Unclean, apply,
 };
 use rmq_types::{BrokerId, BrokerName, MasterEpoch, SyncStateSetEpoch, Timestamp};
 
@@ -66,10 +66,11 @@ fn election() -> impl Strategy<Value = Command> {
     let alive = prop::collection::vec((broker(), facts()), 0..5);
     let expected = prop::option::of(0..6_i32);
     let policy = (ack(), one_in(5));
-    (group(), trigger, standing, alive, expected, policy).prop_map(
-        |(group, trigger, standing, alive, expected, (ack, acknowledged))| {
+    let guard = prop_oneof![Just(Guard::default()), Just(Guard::absent())];
+    (group(), trigger, standing, alive, expected, policy, guard).prop_map(
+        |(group, trigger, standing, alive, expected, (ack, acknowledged), guard)| {
             Command::ElectMaster(Election {
-                guard: None,
+                guard,
                 cause: None,
                 group,
                 trigger,
@@ -125,6 +126,7 @@ fn command() -> impl Strategy<Value = Command> {
             }
         ),
         4 => election(),
+        1 => Just(Command::Upgrade),
         1 => (group(), broker(), 0..6, 0..9).prop_map(|(group, master, epoch, set_epoch)| {
             Command::Settle(Settle {
                 group,
@@ -145,6 +147,16 @@ fn command() -> impl Strategy<Value = Command> {
             })
         }),
     ]
+}
+
+/// Whether every member of the set was heard, and no registered broker has a longer log than `winner`.
+fn has_longest_log(group: &BrokerGroup, election: &Election, winner: BrokerId) -> bool {
+    let end = |id| {
+        let facts = election.alive.get(id).filter(|facts| facts.max_offset > 0);
+        facts.map(|facts| (facts.epoch, facts.max_offset))
+    };
+    group.set().iter().all(|id| election.alive.contains_key(id))
+        && group.replicas().keys().all(|id| end(id) <= end(&winner))
 }
 
 /// What was seen of a group, to compare later states with.
@@ -199,7 +211,12 @@ impl Seen {
                         .unwrap_or_default();
                     let first = was.epoch() == MasterEpoch::default();
                     let member = was.set().contains(&winner) || electors.contains(&winner);
-                    assert!(member || first || *unclean, "elected from outside");
+                    let is_longest =
+                        election.guard != Guard::absent() && has_longest_log(was, election, winner);
+                    assert!(
+                        member || first || *unclean || is_longest,
+                        "elected from outside"
+                    );
                 }
             }
         }

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rmq_controller_fsm::{
-    AckPolicy, AlterSyncStateSet, ApplyBrokerId, Command, Election, ElectionPolicy, MasterStanding,
-    Outcome, RegisterBroker, ReplicaFacts, State, Trigger, Unclean, apply,
+    AckPolicy, AlterSyncStateSet, ApplyBrokerId, Command, Election, ElectionPolicy, Guard,
+    MasterStanding, Outcome, RegisterBroker, ReplicaFacts, State, Trigger, Unclean, apply,
 };
 use rmq_types::{BrokerId, BrokerName, ClusterName, MasterEpoch, SyncStateSetEpoch, Timestamp};
 
@@ -77,7 +77,7 @@ pub(crate) fn election(ack: AckPolicy, members: &[(u64, ReplicaFacts)]) -> Elect
             unclean: Unclean::Forbidden,
         },
         at: Timestamp::from_millis(1),
-        guard: None,
+        guard: Guard::default(),
         cause: None,
     }
 }
@@ -101,6 +101,7 @@ pub(crate) fn alter(master: u64, epochs: (i32, i32), set: &[u64], alive: &[u64])
 /// A group of three with master 1 in epoch 1 and everybody in the set (set epoch 2).
 pub(crate) fn three(ack: AckPolicy) -> State {
     let mut state = State::default();
+    apply(&mut state, &Command::Upgrade);
     for broker in 1..=3 {
         let address = format!("10.0.0.{broker}:10911");
         apply(&mut state, &apply_id(broker, &format!("{address};1")));

@@ -1,7 +1,6 @@
 //! The roster: every broker group that has registered here and was not forgotten on purpose.
 //!
-//! It is a namespace of the KV configuration, so it survives a restart, and older NameServers keep
-//! it without reading it. Deleting a group's key forgets the group.
+//! It is a namespace of the KV configuration, so it survives a restart. Deleting a group's key forgets the group.
 //!
 //! **Invariant:** a group never leaves the roster by stopping, unregistering or timing out.
 
@@ -45,7 +44,7 @@ impl Registered {
     }
 }
 
-/// The field of a group's value that only NameServers read. Earlier releases skip it.
+/// The field of a group's value that only NameServers read.
 #[derive(Default, Deserialize)]
 struct StoredNamespaces {
     namespaces: BTreeSet<String>,

@@ -123,18 +123,6 @@ async fn a_leader_whose_followers_volumes_all_hang_does_not_claim_to_lead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn peers_that_do_not_know_the_question_before_an_election_consent_to_it() {
-    let mut rig = Rig::new(3);
-    for faults in &rig.faults {
-        faults.older.store(true, Ordering::Relaxed);
-    }
-    let first = settle(&mut rig).await;
-    rig.stop(first).await;
-    rig.propose(apply_id("a", 2)).await;
-    assert!(rig.faults.iter().any(|it| it.requests(RAFT_PRE_VOTE) > 0));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_whose_peers_are_silent_asks_them_and_never_stands() {
     let mut rig = Rig::new(3);
     let leader = settle(&mut rig).await;

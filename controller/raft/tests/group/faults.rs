@@ -23,8 +23,6 @@ pub(crate) struct Faults {
     pub(crate) unreachable: AtomicBool,
     /// It says how far it is, and every other request to it gets lost.
     pub(crate) only_reports: AtomicBool,
-    /// It does not know the question before an election, like release 0.4.0.
-    pub(crate) older: AtomicBool,
     /// The requests that reached it, by code.
     requests: Mutex<BTreeMap<i32, usize>>,
     /// If set, collects the file as a crash before each write would leave it.

@@ -1,20 +1,14 @@
 //! Three controllers: ports that stay, folders that may be emptied, nodes that come and go.
 
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    path::PathBuf,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use rmq_controller_fsm::{ApplyBrokerId, Command, Outcome};
 use rmq_net::{
     Client, ClientOptions, Connection, IoThreads, ListenOptions, Listener, Outbox, Request,
     ReservedPort, Service,
 };
-use rmq_protocol::remoting::{Command as Frame, response_code};
-use rmq_raft::{MemberError, Node, NodeOptions, ProposeError, RAFT_PRE_VOTE};
+use rmq_protocol::remoting::Command as Frame;
+use rmq_raft::{MemberError, Node, NodeOptions, ProposeError};
 use rmq_testing::eventually;
 use rmq_types::{BrokerId, BrokerName, ClusterName};
 use tempfile::TempDir;
@@ -30,16 +24,11 @@ struct Serve {
 }
 
 impl Service for Serve {
-    fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], out: &mut Outbox) {
+    fn serve(&self, conn: &Arc<Connection>, requests: &[Request<'_>], _: &mut Outbox) {
         for request in requests {
             let code = request.header.code;
             let opaque = request.header.opaque;
             if !self.faults.receives(code) {
-                continue;
-            }
-            if code == RAFT_PRE_VOTE && self.faults.older.load(Ordering::Relaxed) {
-                let unknown = response_code::REQUEST_CODE_NOT_SUPPORTED;
-                out.send(&Frame::response(opaque, unknown));
                 continue;
             }
             let (node, conn) = (Arc::clone(&self.node), Arc::clone(conn));

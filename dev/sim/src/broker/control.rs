@@ -66,7 +66,7 @@ impl Broker {
             settled: report.settled,
             declined: report.declined,
             may_lack: report.may_lack,
-            member: Some(report.member),
+            member: report.member,
         };
         for (controller, connection) in self.connections.into_iter().enumerate() {
             let heartbeat = Request::Heartbeat(Rc::new(Heartbeat {
@@ -157,15 +157,11 @@ impl Broker {
 
     fn take_beat(&mut self, env: &mut Env, leader: Node, mut heard: Heard) {
         self.leader = Some(leader);
-        if let Some(directive) = &mut heard.answer.directive
-            && env.has(Bug::ReportFenceOnly)
-        {
-            let fence = directive.fence.take().unwrap_or_default();
+        if env.has(Bug::ReportFenceOnly) {
+            let fence = heard.answer.directive.fence.take().unwrap_or_default();
             self.pretended_fence = self.pretended_fence.max(fence);
         }
-        let directive = heard.answer.directive;
-        let rebuilding = directive.is_some_and(|directive| directive.rebuilding);
-        if rebuilding
+        if heard.answer.directive.rebuilding
             && env.now >= self.joined_at + ELECT_MILLIS
             && self.member.claim(env.moment(self.node)).serving.is_some()
         {
@@ -265,7 +261,7 @@ fn translate(env: &Env, heard: Heard) -> rmq_replica::Heard {
         sequence,
         lease_millis: answer.lease.then_some(lease_millis),
         lease_length: Some(LEASE_MILLIS),
-        directive: answer.directive,
+        directive: Some(answer.directive),
         round: answer.round,
         view: View {
             epoch: view.epoch,
@@ -278,7 +274,7 @@ fn translate(env: &Env, heard: Heard) -> rmq_replica::Heard {
                 AckPolicy::AllInSync => AckRule::AllInSync,
             },
             unclean: view.unclean,
-            elected: answer.directive.and_then(|directive| directive.elected),
+            elected: answer.directive.elected,
         },
         java: false,
     }

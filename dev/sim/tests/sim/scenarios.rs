@@ -108,13 +108,14 @@ fn replicas_link_again_under_rebuilt_controllers_whose_clocks_are_behind() {
 
 #[test]
 fn a_master_that_was_replaced_in_format_1_follows_after_the_upgrade() {
-    let setup = Setup {
-        upgrades: true,
-        ..Setup::new(2, AckPolicy::Async)
-    };
-    let faults = vec![(8000, Fault::Isolate(Master)), (20_000, Fault::Upgrade)];
-    let report = run(&Plan::scripted(1, setup, faults));
-    assert_eq!((report.violation, report.counts.promotions), (None, 2));
+    let faults = [
+        (8000, Fault::Isolate(Master)),
+        (20_000, Fault::StopInFormat1),
+        (21_000, Fault::MendAll),
+    ];
+    for counts in recovers(3, &faults) {
+        assert_eq!(counts.promotions, 3);
+    }
 }
 
 /// The master's volume goes back in time while the controllers are away, and its replica returns at `back`.
@@ -180,14 +181,10 @@ fn controllers_that_are_restored_with_an_older_epoch_fail_over_again() {
 
 #[test]
 fn a_master_of_format_1_that_lost_its_log_does_not_lead_its_epoch_again() {
-    let setup = Setup {
-        upgrades: true,
-        ..Setup::new(2, AckPolicy::Async)
-    };
+    let setup = Setup::new(2, AckPolicy::Async);
     let faults = vec![
         (6000, Fault::Switchover(Replica(0))),
-        (12_000, Fault::Upgrade),
-        (20_000, Fault::KillControllers),
+        (20_000, Fault::StopInFormat1),
         (21_000, Fault::Delete(Master, Part::Log)),
         (21_000, Fault::MendAll),
     ];

@@ -141,7 +141,7 @@ fn a_stalled_master_stays_in_a_group_with_an_older_member() {
     world.member(3).report.health = None;
     world.run(20_000);
     assert_eq!(world.group().epoch().get(), 1);
-    let directive = world.member(1).answer.unwrap().directive.unwrap();
+    let directive = world.member(1).answer.unwrap().directive;
     assert_eq!(directive.lagging, None);
 }
 
@@ -149,7 +149,7 @@ fn a_stalled_master_stays_in_a_group_with_an_older_member() {
 fn a_replica_is_named_to_its_master_while_it_alone_has_stayed_slow() {
     let named_after = |world: &mut World, millis| {
         world.run(millis);
-        let directive = world.member(1).answer.unwrap().directive.unwrap();
+        let directive = world.member(1).answer.unwrap().directive;
         directive.straggler.map(|it| it.id.get())
     };
     let endings: [fn(&mut World); 4] = [
@@ -168,16 +168,6 @@ fn a_replica_is_named_to_its_master_while_it_alone_has_stayed_slow() {
         end(&mut world);
         assert_eq!(named_after(&mut world, 2000), None);
     }
-}
-
-#[test]
-fn the_last_replica_is_not_named_to_its_master() {
-    let mut world = World::new(QUORUM);
-    world.shrink_to(&[1, 2]);
-    world.impair(2, SLOW);
-    world.run(20_000);
-    let directive = world.member(1).answer.unwrap().directive.unwrap();
-    assert_eq!(directive.straggler, None);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::*;
 use crate::build::{Build, GroupFacts};
 use crate::live::objects::ClusterHandle;
 use crate::live::secret::now;
-use crate::model::{Component, Obstacle, SecuritySeen};
+use crate::model::{Component, SecuritySeen};
 use crate::reconcile::cluster::manifest::desired;
 use crate::reconcile::cluster::security::reconcile;
 use crate::security::certificates::{Files, renew};

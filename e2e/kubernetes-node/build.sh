@@ -119,7 +119,7 @@ parts() {
 
 # One container image of this run; its own steps have no network.
 docker_build() { # TAG DOCKERFILE FOLDER
-  docker build -q --network none -t "$1" -f "$2" "$3" >/dev/null
+  docker build -q --force-rm --network none -t "$1" -f "$2" "$3" >/dev/null
 }
 
 node_image() {
@@ -171,6 +171,8 @@ node_image() {
 
   say "node image, part 3: those images in the node's own store"
   builder=rocketmq-e2e-build-$$
+  trap 'docker rm -f -v $builder >/dev/null 2>&1 || true' EXIT
+  trap 'exit 1' HUP INT TERM
   docker run -d --name $builder --privileged --network none -v "$work/images.tar:/images.tar:ro" \
     --entrypoint /usr/bin/containerd "$image-base" >/dev/null
   docker exec $builder sh -c '
@@ -182,7 +184,6 @@ node_image() {
   docker kill -s TERM $builder >/dev/null && docker wait $builder >/dev/null
   docker commit --change 'ENTRYPOINT ["/usr/local/bin/entrypoint", "/sbin/init"]' \
     --change 'VOLUME /var' $builder "$image" >/dev/null
-  docker rm $builder >/dev/null
   docker rmi $hyper_names "$pause_name" >/dev/null
   rm -rf "$work"
   say "node image $image is made"

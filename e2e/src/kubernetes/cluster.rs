@@ -6,6 +6,7 @@
 use super::NotHere;
 use super::api::{Api, path_of};
 use super::command::{self, Progress, Said};
+use super::crashes::Crashes;
 use super::docker::{Docker, docker, load_into_node};
 use super::namespace;
 use super::node_image;
@@ -38,6 +39,7 @@ pub(super) struct KubeCluster {
     image: (String, String),
     /// Containers that are its nodes, where they are containers of this computer.
     nodes: Vec<String>,
+    pub(super) crashes: Crashes,
     // In the order in which they are dropped: proxy, nodes, daemon, folder.
     api: Option<Api>,
     own: Option<OwnCluster>,
@@ -91,6 +93,7 @@ impl KubeCluster {
             kubeconfig: folder.path().join("kubeconfig"),
             image: (repository.to_owned(), VERSION.to_owned()),
             nodes: Vec::new(),
+            crashes: Crashes::default(),
             api: None,
             own: None,
             docker_daemon: None,
@@ -114,8 +117,10 @@ impl KubeCluster {
     fn start_own(&mut self, keep: bool, shipped: Option<PathBuf>) -> anyhow::Result<()> {
         let mut daemon = Docker::ready(self.folder.path(), self.progress)?;
         if keep {
-            daemon.keep();
+            daemon.keep()?;
         }
+        // For what removes its containers after Ctrl-C: the fixture, and the build of the node image.
+        let _lease = daemon.lease()?;
         self.docker_daemon = Some(daemon);
         let archive = if let Some(archive) = shipped {
             archive
@@ -129,8 +134,15 @@ impl KubeCluster {
         self.kubeconfig = own.kubeconfig(self.folder.path())?;
         self.nodes = own.nodes();
         self.own = Some(own);
+        self.crashes = Crashes::on(self.nodes.clone())?;
         self.load(&archive)?;
         self.clear()
+    }
+
+    /// Removes a cluster that this run started, and fails if anything of it is left on the host.
+    pub(super) fn remove(mut self) -> anyhow::Result<()> {
+        self.api = None;
+        self.own.take().map_or(Ok(()), OwnCluster::remove)
     }
 
     /// Takes away what a run that was cut off left in a kept cluster.

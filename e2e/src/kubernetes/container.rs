@@ -47,8 +47,18 @@ impl Container {
 
     /// SIGKILL. A pod that is deleted, even by force, hears SIGTERM first.
     pub(super) fn kill(&self) -> anyhow::Result<()> {
-        self.task(&["kill", "--signal", "SIGKILL", &self.id])
-            .map(|_| ())
+        self.signal("SIGKILL")
+    }
+
+    /// Sends the signal of this name to its process.
+    pub(super) fn signal(&self, name: &str) -> anyhow::Result<()> {
+        self.task(&["kill", "--signal", name, &self.id]).map(drop)
+    }
+
+    /// Writes a line to its process's standard error.
+    pub(super) fn write_to_log(&self, line: &str) -> anyhow::Result<()> {
+        let script = format!(r#"echo "$0" >>/proc/{}/fd/2"#, self.pid);
+        docker(&["exec", &self.node, "sh", "-c", &script, line]).map(drop)
     }
 
     /// Whether its process has ended, which may be long after its pod was deleted by force.

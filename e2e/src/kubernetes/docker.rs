@@ -1,12 +1,16 @@
 //! The docker command, and its daemon where none runs.
 //!
 //! **Invariant:** a daemon that was running is left running; one that was started here is ended with
-//! its owner. No registry is asked but for the image of the nodes.
+//! its owner. If this process is interrupted or killed, that daemon ends after the children that have a lease on it.
+//! No registry is asked but for the image of the nodes.
 
 use super::command;
 use super::command::Progress;
 use super::tools;
 use crate::process::Process;
+use std::io::{PipeWriter, Write as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -14,11 +18,21 @@ use std::time::Duration;
 const START: Duration = Duration::from_mins(1);
 /// Bit of `CAP_SYS_RESOURCE`, without which Docker before 23 cannot start privileged containers.
 const SYS_RESOURCE: u64 = 1 << 24;
+/// Becomes the daemon, beside a watcher that ends it when the last writer closes standard input without a line.
+const WATCHED_DAEMON: &str =
+    r#"exec 3<&0 </dev/null; (read -r _ <&3 || kill 0) >/dev/null & exec dockerd "$@" 3<&-"#;
 
 /// A daemon that answers.
 #[derive(Debug)]
 pub(super) struct Docker {
-    started: Option<Process>,
+    started: Option<Daemon>,
+}
+
+/// A daemon that was started here.
+#[derive(Debug)]
+struct Daemon {
+    process: Process,
+    input: PipeWriter,
 }
 
 impl Docker {
@@ -32,15 +46,20 @@ impl Docker {
             "no docker daemon answers: start it, or run this as root with docker installed"
         );
         progress.say("starting a docker daemon");
-        let mut command = Command::new("dockerd");
+        let mut command = Command::new("sh");
+        command.args(["-c", WATCHED_DAEMON, "sh"]);
+        // Ctrl-C must not end it before the containers are removed.
+        command.process_group(0);
         if lacks_capability() {
             let runtime = tools::bounded_runtime()?;
             let runtime = format!("bound={}", runtime.display());
             command.args(["--add-runtime", &runtime, "--default-runtime", "bound"]);
         }
-        let process = Process::start("dockerd", command, &logs.join("dockerd.log"))?;
+        let (reader, input) = std::io::pipe()?;
+        let log = logs.join("dockerd.log");
+        let process = Process::start_with_input("dockerd", command, &log, reader.into())?;
         let docker = Self {
-            started: Some(process),
+            started: Some(Daemon { process, input }),
         };
         command::until(START, "an answer of the docker daemon", || Ok(answers()))
             .map_err(|error| error.context(docker.log_tail()))?;
@@ -48,17 +67,23 @@ impl Docker {
     }
 
     /// Leaves a daemon that was started here running.
-    pub(super) fn keep(&mut self) {
-        if let Some(process) = self.started.take() {
+    pub(super) fn keep(&mut self) -> anyhow::Result<()> {
+        if let Some(Daemon { process, mut input }) = self.started.take() {
+            writeln!(input, "keep")?;
             std::mem::forget(process);
         }
+        Ok(())
+    }
+
+    /// A descriptor that the children inherit which start while it is open. The daemon then outlives them.
+    pub(super) fn lease(&self) -> anyhow::Result<Option<OwnedFd>> {
+        let input = self.started.as_ref().map(|daemon| &daemon.input);
+        Ok(input.map(rustix::io::dup).transpose()?)
     }
 
     fn log_tail(&self) -> String {
-        self.started
-            .as_ref()
-            .map(Process::log_tail)
-            .unwrap_or_default()
+        let tail = self.started.as_ref().map(|it| it.process.log_tail());
+        tail.unwrap_or_default()
     }
 }
 
@@ -92,7 +117,7 @@ pub(super) fn load_into_node(node: &str, archive: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn answers() -> bool {
+pub(super) fn answers() -> bool {
     docker(&["version", "--format", "{{.Server.Version}}"]).is_ok()
 }
 

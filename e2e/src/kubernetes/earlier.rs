@@ -1,4 +1,4 @@
-//! The image of an earlier version, for the tests of upgrades.
+//! The image of the last release, for the tests of upgrades.
 //!
 //! **Invariant:** its tag is its version and its repository is that of the tested image, so `spec.version` alone
 //! selects it.
@@ -13,18 +13,18 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The version under which the tested binary stands in for an earlier one.
-const STAND_IN: &str = "0.0.1";
+/// The version under which the tested binary stands in for the last release. The operator manages none below it.
+const STAND_IN: &str = "0.5.0";
 
 /// Puts the image into the nodes and returns its version. It comes from `E2E_EARLIER_IMAGE_ARCHIVE`, or holds the
-/// binary `E2E_FORMAT_2_BIN`, or else the tested one.
+/// binary `E2E_LAST_RELEASE_BIN`, or else the tested one.
 pub(super) fn load(kube: &KubeCluster) -> anyhow::Result<String> {
     anyhow::ensure!(!kube.nodes().is_empty(), NotHere("the nodes are not ours"));
     let given = |variable: &str| std::env::var_os(variable).map(PathBuf::from);
     let (repository, folder) = (kube.image().0, tempfile::tempdir()?);
     let (version, archive) = if let Some(archive) = given("E2E_EARLIER_IMAGE_ARCHIVE") {
         (version_of_image(&archive, repository)?, archive)
-    } else if let Some(binary) = given("E2E_FORMAT_2_BIN") {
+    } else if let Some(binary) = given("E2E_LAST_RELEASE_BIN") {
         let version = version_of_binary(&binary)?;
         let files = Files::of_binary(&binary, folder.path(), &[])?;
         let archive = files.archive(&format!("{repository}:{version}"), "")?;

@@ -8,9 +8,12 @@ pub(crate) mod charts;
 mod cluster;
 mod command;
 mod container;
+mod crashes;
 mod cut;
 mod docker;
 mod earlier;
+pub(crate) mod interruptions;
+mod inventory;
 mod minio;
 mod namespace;
 mod no_room;
@@ -87,7 +90,24 @@ pub(crate) fn run(set: Set, chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
         cases.extend(side_by_side(&series(&together), try_series).concat());
         cases.extend(series(&late).iter().flat_map(try_series));
     }
+    cases.extend(finish(cluster));
     Ok(cases)
+}
+
+/// Removes the cluster, with the checks that belong to no single test.
+fn finish(cluster: KubeCluster) -> Vec<Case> {
+    let Ok(own) = cluster.own() else {
+        return Vec::new();
+    };
+    let is_kept = own.is_kept();
+    let case = |name, checked: anyhow::Result<()>| Case::of(name, checked.map(|()| String::new()));
+    let crashes = cluster.crashes.check();
+    let mut cases = vec![case("no server crashed after its test", crashes)];
+    if !is_kept {
+        let name = "the cluster leaves no container, volume, network or iptables rule";
+        cases.push(case(name, cluster.remove()));
+    }
+    cases
 }
 
 /// What a frozen node costs default clients, in each of so many runs, on a new cluster with the tested binary.
@@ -110,12 +130,13 @@ fn series<'a>(promises: &'a [&'a Promise]) -> Vec<&'a [&'a Promise]> {
 pub(crate) fn prepare() -> anyhow::Result<Vec<Case>> {
     tools::helm()?;
     let detail = if matches!(Source::from_environment()?, Source::Own { .. }) {
+        tools::kind_fixture()?;
         node_image::prepare()?
     } else {
         "the cluster is somebody else's".to_owned()
     };
     Ok(vec![Case {
-        name: "helm and the parts of a node are there".to_owned(),
+        name: "helm, the fixture and the parts of a node are there".to_owned(),
         outcome: Outcome::Passed,
         detail,
     }])
@@ -156,9 +177,15 @@ fn try_one<'a>(cluster: &'a KubeCluster, promise: &Promise, shared: &mut Shared<
     let name = promise.title();
     cluster.progress.say(&format!("begins  {name}"));
     let started = Instant::now();
+    cluster.crashes.begin_test();
     let check = AssertUnwindSafe(|| promise.check(cluster, shared));
     let found = std::panic::catch_unwind(check)
         .unwrap_or_else(|_| Err(anyhow::anyhow!("it panicked; why stands above")));
+    let found = match (found, cluster.crashes.check()) {
+        (found, Ok(())) => found,
+        (Ok(_), Err(crashes)) => Err(crashes),
+        (Err(error), Err(crashes)) => Err(anyhow::anyhow!("{error:#}\n{crashes:#}")),
+    };
     let seconds = started.elapsed().as_secs_f64();
     let (outcome, detail) = match found {
         Ok(figures) => (Outcome::Passed, format!("{seconds:.1} s {figures}")),

@@ -25,6 +25,7 @@ impl<'a> Namespace<'a> {
     pub(super) fn new(cluster: &'a KubeCluster, purpose: &str) -> anyhow::Result<Self> {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("e2e-{purpose}-{}-{number}", std::process::id());
+        cluster.crashes.claim(&name);
         let label = LABEL.replace('=', ": ");
         cluster.write(
             "POST",

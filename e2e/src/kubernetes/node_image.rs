@@ -5,7 +5,7 @@
 
 use super::command::{self, Progress};
 use super::docker::docker;
-use super::own::OwnCluster;
+use super::own::{Launch, OwnCluster};
 use super::tools;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -49,13 +49,20 @@ pub(super) fn cluster(
     keep: bool,
     progress: Progress,
 ) -> anyhow::Result<(OwnCluster, PathBuf)> {
+    let launch = Launch {
+        fixture: &tools::kind_fixture()?,
+        folder,
+        keep,
+        progress,
+    };
     let pulled = |image: &str| -> anyhow::Result<_> {
         progress.say(&format!("node image {image}"));
         if !is_here(image) {
             docker_within(PULL_SECONDS, &["pull", "--quiet", image])?;
         }
-        let kubectl = kubectl_of(image, folder)?;
-        Ok((OwnCluster::up(image, keep, progress)?, kubectl))
+        let cluster = OwnCluster::up(image, launch)?;
+        let kubectl = cluster.kubectl(folder)?;
+        Ok((cluster, kubectl))
     };
     match wish() {
         Wish::Named(image) => return pulled(&image),
@@ -67,7 +74,7 @@ pub(super) fn cluster(
     }
     progress.say("node image from packages");
     let (image, kubectl) = tools::node_image()?;
-    Ok((OwnCluster::up(&image, keep, progress)?, kubectl))
+    Ok((OwnCluster::up(&image, launch)?, kubectl))
 }
 
 fn is_here(image: &str) -> bool {
@@ -87,15 +94,6 @@ fn docker_within(seconds: &str, words: &[&str]) -> anyhow::Result<()> {
     command.args(["--foreground", "--verbose", "--signal=KILL"]);
     command.args([seconds, "docker"]).args(words);
     command::output(command, None).map(|_| ())
-}
-
-fn kubectl_of(image: &str, folder: &Path) -> anyhow::Result<PathBuf> {
-    let kubectl = folder.join("kubectl");
-    let container = docker(&["create", "--tmpfs", "/var", image])?;
-    let inside = format!("{container}:/usr/bin/kubectl");
-    let copied = docker(&["cp", "-L", &inside, &kubectl.to_string_lossy()]);
-    docker(&["rm", "-v", &container])?;
-    copied.map(|_| kubectl)
 }
 
 #[cfg(test)]

@@ -125,7 +125,16 @@ impl Files {
         );
         std::fs::write(self.context.join("Dockerfile"), dockerfile)?;
         let at = self.context.display().to_string();
-        docker(&["build", "-q", "--network", "none", "-t", name, &at]).map(drop)
+        docker(&[
+            "build",
+            "-q",
+            "--force-rm",
+            "--network=none",
+            "-t",
+            name,
+            &at,
+        ])
+        .map(drop)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What `e2e/kubernetes-node/build.sh` makes: the node image, kubectl and helm.
+//! What `e2e/kubernetes-node/build.sh` makes: the node image, kubectl and helm. Also the fixture in `e2e/kind`.
 //!
 //! **Invariant:** nothing is made twice from the same inputs; what takes long is said before it
 //! begins.
@@ -40,6 +40,18 @@ pub(super) fn helm() -> anyhow::Result<PathBuf> {
         Some(helm) => Ok(PathBuf::from(helm)),
         None => build("helm").map(PathBuf::from),
     }
+}
+
+/// The binary that holds the nodes. It has a target folder of its own, so its build waits for no other.
+pub(super) fn kind_fixture() -> anyhow::Result<PathBuf> {
+    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    let target = workspace().join(target).join("kind");
+    let mut cargo = Command::new("cargo");
+    cargo.current_dir(workspace());
+    cargo.args(["build", "--locked", "--manifest-path=e2e/kind/Cargo.toml"]);
+    cargo.arg("--target-dir").arg(&target);
+    command::output(cargo, None)?;
+    Ok(target.join("debug/rmq-e2e-kind"))
 }
 
 /// The runtime for a daemon whose root lacks a capability.

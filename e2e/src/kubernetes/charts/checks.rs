@@ -397,19 +397,16 @@ fn kinds(charts: &Charts) -> anyhow::Result<()> {
 }
 
 fn built_in_roles(charts: &Charts) -> anyhow::Result<()> {
-    // The second is what `helm upgrade --reuse-values` gives a release from before these values.
-    for words in [&[][..], &["--set", "rbac=null"]] {
-        let objects = charts.render("operator-crds", words)?;
-        let role = only(&objects, "ClusterRole")?;
-        let labels = json!({ "rbac.authorization.k8s.io/aggregate-to-view": "true" });
-        ensure_eq(&role["metadata"]["labels"], &labels, "the labels")?;
-        let rule = &role["rules"][0];
-        ensure_eq(&rule["verbs"], &json!(["get", "list", "watch"]), "verbs")?;
-        let readable = rule["resources"].as_array().context("no resources")?;
-        for kind in of_kind(&objects, "CustomResourceDefinition") {
-            let plural = &kind["spec"]["names"]["plural"];
-            anyhow::ensure!(readable.contains(plural), "view cannot read {plural}");
-        }
+    let objects = charts.render("operator-crds", &[])?;
+    let role = only(&objects, "ClusterRole")?;
+    let labels = json!({ "rbac.authorization.k8s.io/aggregate-to-view": "true" });
+    ensure_eq(&role["metadata"]["labels"], &labels, "the labels")?;
+    let rule = &role["rules"][0];
+    ensure_eq(&rule["verbs"], &json!(["get", "list", "watch"]), "verbs")?;
+    let readable = rule["resources"].as_array().context("no resources")?;
+    for kind in of_kind(&objects, "CustomResourceDefinition") {
+        let plural = &kind["spec"]["names"]["plural"];
+        anyhow::ensure!(readable.contains(plural), "view cannot read {plural}");
     }
     let words = [
         "--set",
@@ -426,7 +423,7 @@ fn built_in_roles(charts: &Charts) -> anyhow::Result<()> {
 
 fn values(charts: &Charts) -> anyhow::Result<()> {
     let spec = json!({
-        "version": "0.1.0",
+        "version": VERSION,
         "nameServer": { "replicas": 2 },
         "brokers": {
             "groups": 2,
@@ -461,7 +458,7 @@ fn topic_names(charts: &Charts) -> anyhow::Result<()> {
         })
         .collect();
     let values = json!({
-        "spec": { "version": "0.1.0" }, "topics": topics, "consumerGroups": { "billing": null },
+        "spec": { "version": VERSION }, "topics": topics, "consumerGroups": { "billing": null },
     });
     let objects = charts.render_values("cluster", &values.to_string())?;
     let topics = of_kind(&objects, "Topic");

@@ -74,7 +74,7 @@ pub(super) fn broken_image(group: &Group<'_>) -> Found {
             r#"{{"spec":{{"image":{{"repository":"{repository}","tag":"{tag}","pullPolicy":"Never"}}}}}}"#
         )
     };
-    cluster.patch(&patch("0.0.0-not-there"))?;
+    cluster.patch(&patch("not-there"))?;
     let started = Instant::now();
     cluster.until(
         TOLD,

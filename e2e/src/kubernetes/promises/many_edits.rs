@@ -35,7 +35,7 @@ const EDITS: &[&str] = &[
     r#"{"nameServer":{"replicas":2}}"#,
     r#"{"nameServer":{"replicas":1}}"#,
     r#"{"controller":{"resources":{"requests":{"cpu":"51m"}}}}"#,
-    r#"{"image":{"tag":"0.0.0-not-there","pullPolicy":"Never"}}"#,
+    r#"{"image":{"tag":"not-there","pullPolicy":"Never"}}"#,
     r#"{"image":null}"#,
     r#"{"version":"0.0.9"}"#,
     concat!(r#"{"version":""#, env!("CARGO_PKG_VERSION"), r#""}"#),

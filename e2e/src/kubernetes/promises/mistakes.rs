@@ -66,7 +66,7 @@ pub(super) fn missing_image(group: &Group<'_>) -> Found {
             == 1)
     })?;
     let mut replaced = cluster.pods()?;
-    cluster.patch(r#"{"spec":{"image":{"tag":"0.0.0-not-there","pullPolicy":"Never"}}}"#)?;
+    cluster.patch(r#"{"spec":{"image":{"tag":"not-there","pullPolicy":"Never"}}}"#)?;
     cluster.until(
         CHANGE,
         "the roll halts and the cluster is not Available",

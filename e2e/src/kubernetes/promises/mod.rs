@@ -8,6 +8,7 @@ mod attach;
 mod confirmation;
 mod console;
 mod consumer_modes;
+mod crash_noticed;
 mod crowd;
 mod deletion;
 mod disks;

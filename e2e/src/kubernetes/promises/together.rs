@@ -1,11 +1,11 @@
 //! The list of the tests that run side by side.
 
 use super::{
-    Promise, attach, confirmation, console, deletion, disks, drift, drivers, edits, emptied,
-    faults, fence, first_cluster, full_disk, gateway, image, install, labels, lifecycle, loss,
-    many_edits, masters, minimum, moves, objects, on, operations, order, outside, overlap, promise,
-    quorum, reads, recovery, refusals, refused_version, replicas, report, routes, scale, security,
-    stage, two, undelivered, under_load,
+    Promise, attach, confirmation, console, crash_noticed, deletion, disks, drift, drivers, edits,
+    emptied, faults, fence, first_cluster, full_disk, gateway, image, install, labels, lifecycle,
+    loss, many_edits, masters, minimum, moves, objects, on, operations, order, outside, overlap,
+    promise, quorum, reads, recovery, refusals, refused_version, replicas, report, routes, scale,
+    security, stage, two, undelivered, under_load,
 };
 
 /// Side by side; the short ones last, so that all lanes end together.
@@ -447,5 +447,10 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
         "report",
         "a report of a broken cluster has no secret, and lists what it lacks",
         report::check,
+    ),
+    promise(
+        "crash-noticed",
+        "an abort and a panic are found after their pods are gone, and a kill is not taken for one",
+        crash_noticed::check,
     ),
 ];

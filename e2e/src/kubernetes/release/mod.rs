@@ -179,6 +179,7 @@ fn install(release: &Published) -> Found {
     // As an upgrade does.
     kube.apply(&manifest)?;
     check_roles(&kube, cluster.namespace(), release)?;
+    kube.crashes.check()?;
     Ok(String::new())
 }
 

@@ -8,6 +8,7 @@ permissions:
 env:
   # kind's node image, which the tests prefer, lacks the provisioner of the tests of volumes.
   E2E_KUBERNETES: packages
+  CARGO_INCREMENTAL: "0"
 concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
@@ -19,9 +20,12 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          # The sample of an upgrade builds the last release.
-          fetch-depth: 0
       - uses: ./.github/actions/tools
+      # The workflow `scheduled` fills it.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          shared-key: dev
+          save-if: false
       # The Kubernetes tests need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
       - if: failure()

@@ -21,6 +21,8 @@ mod inventory;
 #[path = "../../../e2e/src/lanes.rs"]
 mod lanes;
 mod processor;
+#[cfg(test)]
+mod profiles;
 #[path = "../../../crates/bench/src/ratio.rs"]
 #[allow(dead_code, unreachable_pub, reason = "it is public in its own crate")]
 mod ratio;
@@ -39,6 +41,7 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 usage: cargo xtask tidy
        cargo xtask test [FILTER...] [--label LABEL] [--skip FILTER] [--depth DEPTH] [--seed N] [--list | --suites]
+       cargo xtask test --slice NAME... [--seed N] [--list] | --slices [-o json]
        cargo xtask generate
        cargo xtask bench [--list] [WORDS] [--save] | --render | --help
        cargo xtask fuzz [--seconds N] [TARGET...]
@@ -55,6 +58,8 @@ test   all Rust tests, a failover with real processes and, with a JDK and Maven,
        It needs no root and installs nothing. A filter is a part of a test's name, after SUITE:: or CRATE:: if wanted.
        --depth   quick (what differs from main, or from --since REF), usual, ci, full or weekly
                  [usual; with a filter or a label, full]. As root on Debian, ci and deeper install what they need
+                 full runs the slices that have not passed on these files, and records each pass in dev/passes
+       --slice   runs that slice of the depth full; --slices prints each one's last pass, and what is still owed
        --seed    repeats all random choices
        --list    prints the chosen tests; --suites prints each suite's depth, labels and needs
        --production-image  gives the Kubernetes tests the optimised image instead of the dev build
@@ -80,18 +85,16 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let result = match words.as_slice() {
-        // The runner and the harness have their own help.
-        ["--help" | "-h"] | [_, "--help" | "-h"] if !matches!(words[0], "e2e" | "bench") => {
+        // The harness has its own help.
+        ["--help" | "-h"] | [_, "--help" | "-h"] if words[0] != "bench" => {
             workspace::say(USAGE);
             Ok(true)
         }
         ["tidy"] => tidy::run(),
         ["test", options @ ..] => test::run(options),
         ["generate"] => generate::run(),
-        ["e2e", options @ ..] => test::end_to_end(options),
         ["fuzz", options @ ..] => fuzz::run(options),
         ["bench", options @ ..] => bench::run(options),
-        ["charts"] => charts::run(),
         ["site"] => site::build(),
         ["site", "--serve"] => site::serve(),
         ["version", number] => version::set(number),

@@ -11,7 +11,7 @@ use std::path::Path;
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 const CHANGELOG: &str = "CHANGELOG.md";
 /// Pages that are about particular versions.
-const HISTORY: [&str; 2] = [CHANGELOG, "upgrading.md"];
+const HISTORY: [&str; 3] = [CHANGELOG, "CHANGELOG-older.md", "upgrading.md"];
 /// Beginnings of lines that the version follows: in manifests, charts and the Dockerfile.
 const KEYS: [&str; 3] = ["version: ", "appVersion: \"", "ARG VERSION="];
 /// What it follows within a line: as an image's tag, and as the cluster chart's default in the reference.

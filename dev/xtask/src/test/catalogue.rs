@@ -4,7 +4,7 @@
 //! that wait most come first, and leave time for the background.
 
 use super::needs::Need::{
-    Arm64, Browser, Cluster, Go, History, Java, Network, NewGo, Openssl, Registry, Scripts,
+    Arm64, Browser, Cluster, Go, Java, Network, NewGo, Openssl, Registry, Scripts,
 };
 use super::row::Depth::{Ci, Full, Usual, Weekly};
 use super::row::Kind::{Cargo, CargoTest, Runner, Rust};
@@ -25,6 +25,9 @@ const PATIENT: (&str, &str) = ("E2E_PATIENCE", "3");
 #[rustfmt::skip]
 pub(super) const CATALOGUE: &[Row] = &[
     Row::new("clippy", Ci, "lint", Cargo("clippy --workspace --all-targets --features=rmq-benchmarks/harness -- -Dwarnings")),
+    Row::new("clippy-kind", Full, "lint", Cargo(
+        "clippy --locked --manifest-path=e2e/kind/Cargo.toml --target-dir=target/kind --all-targets -- -Dwarnings",
+    )).sources("e2e/kind"),
     Row::new("tidy", Ci, "lint", Cargo("xtask tidy")).sources("*.md docs charts crds examples"),
 
     Row::build(BINARIES, Cargo(BUILD_BINARIES)),
@@ -37,9 +40,9 @@ pub(super) const CATALOGUE: &[Row] = &[
     Row::suite("java-grpc", Usual, "clients grpc").needs(&[Java]).sources("e2e/clients/java-grpc"),
     Row::new(RUST, Usual, "rust", Rust).needs(&[Openssl]),
 
-    Row::ahead_of("upgrade", "build-last-release", Runner("last-release")).needs(&[History]),
     Row::ahead_of("kubernetes", "build-node", Runner("kubernetes-tools")),
     Row::suite("lifecycle", Ci, "lifecycle").turn(Alone),
+    Row::suite("formats", Ci, "storage release").turn(Alone).sources("e2e/stored"),
     Row::suite("durability", Full, "faults storage").turn(Alone).sample(&[
         "an intact member is master after all controllers and the first broker are wiped",
         "a member with an empty commit log that returns first waits for the other",
@@ -111,25 +114,26 @@ pub(super) const CATALOGUE: &[Row] = &[
         "production: a master whose volume hangs is replaced",
         "pair: SIGTERM moves a hung master",
     ]),
-    Row::suite("upgrade", Full, "lifecycle release").turn(Alone).needs(&[History])
-        .sample(&["release 0.4.0: an earlier cluster rolls to this code under load, and back"]),
+    Row::suite("upgrade", Full, "lifecycle release").turn(Alone).needs(&[Java]),
 
     Row::build(IMAGE, Cargo("xtask image")),
     // A name in brackets cannot match another test's sentence, so the run fails if one of them is renamed.
     Row::suite("kubernetes", Full, "kubernetes").turn(Exclusive).needs(&[Cluster]).with(&[DEV_IMAGE, PATIENT])
-        .sources("e2e/src/kubernetes e2e/kubernetes-node").sample(&[
-            "[readme]", "[replicas-ready]", "[failover-without-operator]", "[switchover]", "[roll-under-load]",
+        .sources("e2e/src/kubernetes e2e/kubernetes-node e2e/kind").sample(&[
+            "[readme]", "[crash-noticed]", "[replicas-ready]", "[failover-without-operator]", "[switchover]", "[roll-under-load]",
             "[topics-and-groups]", "[teams]", "[scale-in-order]", "[move-replace]", "[confirmation]",
         ]),
     Row::new("kubernetes-ipv6", Full, "kubernetes", Runner("kubernetes")).needs(&[Cluster])
         .with(&[DEV_IMAGE, PATIENT, ("E2E_IP_FAMILY", "ipv6")]).patterns(&["platform-"]).repeat(),
+    Row::suite("kubernetes-fixture", Full, "kubernetes").turn(Exclusive).needs(&[Cluster])
+        .with(&[DEV_IMAGE, PATIENT]).sources("e2e/kind"),
     Row::suite("release", Full, "release").turn(Exclusive).needs(&[Registry]).with(&[PATIENT]),
     Row::new("image", Full, "release", Cargo("xtask image")),
 
     Row::suite("kubernetes-soak", Weekly, "kubernetes soak").turn(Exclusive).needs(&[Cluster]).after(IMAGE),
     // It needs a release build in `ROCKETMQ_BIN`.
     Row::suite("large", Weekly, "soak").turn(Exclusive).needs(&[Java]),
-    Row::suite("long", Weekly, "soak").turn(Exclusive).needs(&[Java, History]),
+    Row::suite("long", Weekly, "soak").turn(Exclusive).needs(&[Java]),
     Row::build("build-arm64", Cargo("xtask image --arch arm64 --out target/image/arm64.tar")),
     Row::suite("arm64", Weekly, "release").turn(Exclusive).needs(&[Java, Arm64]).after("build-arm64"),
 ];
@@ -173,7 +177,7 @@ mod tests {
     fn ci_and_the_weekly_workflow_reach_every_suite() {
         assert!(include_str!("../../../../.ci/run").contains("cargo xtask test --depth ci"));
         let workflow = include_str!("../../../../.github/workflows/scheduled.yaml");
-        assert!(workflow.contains("cargo xtask test --depth full"));
+        assert!(workflow.contains("cargo xtask test --slices -o json"));
         for row in suites().filter(|row| row.depth() == Some(Weekly)) {
             let command = format!("cargo xtask test {}::", row.name);
             assert!(

@@ -3,7 +3,6 @@
 //! **Invariant:** it builds with the selection that the run then uses, so nothing is compiled twice.
 
 use super::catalogue::BUILD_BINARIES;
-use super::options::ALL;
 use super::plan::Test;
 use super::row::{Kind, Row};
 use super::step;
@@ -64,14 +63,15 @@ impl<'a> Listing<'a> {
     fn of_suite(&mut self, suite: &str) -> anyhow::Result<Option<Vec<Test>>> {
         if self.of_runner.is_empty() {
             build(BUILD_BINARIES.split(' ').map(str::to_owned))?;
-            self.of_runner = names(&step::runner(), &["test", "--list"])?;
+            let text = workspace::output(step::runner(), &["list"])?;
+            self.of_runner = text.lines().map(str::to_owned).collect();
         }
         let prefix = format!("{suite}::");
         let names = self
             .of_runner
             .iter()
             .filter_map(|it| it.strip_prefix(&prefix));
-        let tests = names.filter(|name| *name != ALL).map(|name| Test {
+        let tests = names.map(|name| Test {
             name: name.to_owned(),
             own_name: name.to_owned(),
         });
@@ -111,7 +111,7 @@ impl<'a> Listing<'a> {
             {
                 prefix = format!("{prefix}::{}", artifact.target.name);
             }
-            let names = names(&artifact.executable, &["--list"])?.into_iter();
+            let names = names(&artifact.executable)?.into_iter();
             tests.extend(names.map(|own_name| Test {
                 name: format!("{prefix}::{own_name}"),
                 own_name,
@@ -138,8 +138,8 @@ fn build(words: impl Iterator<Item = String>) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn names(binary: &Path, words: &[&str]) -> anyhow::Result<Vec<String>> {
-    let text = workspace::output(binary, words)?;
+fn names(binary: &Path) -> anyhow::Result<Vec<String>> {
+    let text = workspace::output(binary, &["--list"])?;
     let names = text.lines().filter_map(|line| line.strip_suffix(": test"));
     Ok(names.map(str::to_owned).collect())
 }

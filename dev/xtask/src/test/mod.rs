@@ -3,29 +3,34 @@
 //! **Invariant:** the quick and the usual depth install nothing. A step that cannot run fails or says why it is left
 //! out, and the closing line is the last one.
 
-mod aliases;
 mod catalogue;
 mod change;
+mod full;
 mod listing;
 mod needs;
 mod options;
 mod outcome;
+mod passes;
 mod plan;
 mod process;
 mod readers;
 mod row;
 mod schedule;
+mod slices;
 mod step;
 
 use crate::workspace::{self, Package, root, say};
 use anyhow::Context as _;
 use change::Change;
+use full::Done;
 use listing::Listing;
 use options::Options;
 use outcome::Outcome;
+use passes::Passes;
 use plan::Planner;
 use row::{Depth, Row};
 use schedule::Turn;
+use slices::Slice;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::OnceLock;
@@ -80,27 +85,41 @@ pub(crate) fn run(words: &[&str]) -> anyhow::Result<bool> {
         say(&suites());
         return Ok(true);
     }
+    let passes = Passes::under(root());
+    if options.list_slices {
+        let statuses = full::statuses(&passes)?;
+        if options.json {
+            say(&serde_json::to_string(&statuses)?);
+        } else {
+            say(&full::table(&statuses));
+        }
+        return Ok(true);
+    }
     let depth = options.depth();
     let change = (depth == Depth::Quick)
         .then(|| read_change(&options, &packages))
         .transpose()?;
-    let mut listing = Listing::new(&packages);
-    let mut list = |row: &Row, packages: &[String]| listing.tests(row, packages);
-    let steps = Planner::new(&options, change.as_ref(), &mut list).plan(given_image())?;
+    let plan = |slice: Option<&Slice>| {
+        let mut listing = Listing::new(&packages);
+        let mut list = |row: &Row, packages: &[String]| listing.tests(row, packages);
+        let planner = Planner::new(&options, change.as_ref(), &mut list);
+        planner.within(slice).plan(given_image())
+    };
     if options.list {
-        steps
-            .iter()
-            .flat_map(Step::names)
-            .for_each(|name| say(&name));
+        list(&options, plan)?;
         return Ok(true);
     }
-    if depth > Depth::Usual {
-        let needs: BTreeSet<_> = steps.iter().flat_map(|step| step.row.needs).collect();
-        for need in needs {
-            need.provide(!options.is_narrowed())?;
-        }
-    }
-    let done = run_steps(&steps, depth)?;
+    let done = if options.runs_slices() {
+        let slices = match options.slices.as_slice() {
+            [] => full::owed(&passes)?,
+            named => named.to_vec(),
+        };
+        full::run(&slices, &passes, &variable_names(), |slice| {
+            run_steps(&plan(Some(slice))?, &options)
+        })?
+    } else {
+        run_steps(&plan(None)?, &options)?
+    };
     // Once more, for whoever sees only the end of a long run.
     for (name, outcome) in done.iter().filter(|(_, outcome)| outcome.failed > 0) {
         say(&format!("\n{name}:\n{}", outcome.failures.join("\n")));
@@ -110,9 +129,34 @@ pub(crate) fn run(words: &[&str]) -> anyhow::Result<bool> {
         say(&change.left_out());
     } else if depth == Depth::Usual {
         say(LEFT_OUT);
+    } else if options.runs_slices() {
+        say(&format!("\n{}", full::table(&full::statuses(&passes)?)));
     }
     say(&closing_line(&done));
     Ok(done.iter().all(|(_, outcome)| outcome.failed == 0))
+}
+
+/// Prints the names of the chosen tests, also of slices that have passed.
+fn list(
+    options: &Options,
+    plan: impl Fn(Option<&Slice>) -> anyhow::Result<Vec<Step>>,
+) -> anyhow::Result<()> {
+    let slices = match options.slices.as_slice() {
+        _ if !options.runs_slices() => vec![None],
+        [] => slices::all().into_iter().map(Some).collect(),
+        named => named.iter().cloned().map(Some).collect(),
+    };
+    for slice in slices {
+        for name in plan(slice.as_ref())?.iter().flat_map(Step::names) {
+            say(&name);
+        }
+    }
+    Ok(())
+}
+
+fn variable_names() -> Vec<String> {
+    let names = std::env::vars_os().map(|(name, _)| name);
+    names.filter_map(|name| name.into_string().ok()).collect()
 }
 
 /// Fails if nothing differs: the change then lies before the base, and a run of no tests would pass it.
@@ -128,8 +172,15 @@ fn read_change(options: &Options, packages: &[Package]) -> anyhow::Result<Change
     Ok(change)
 }
 
-/// The name and the outcome of each step that was begun.
-fn run_steps(steps: &[Step], depth: Depth) -> anyhow::Result<Vec<(&'static str, Outcome)>> {
+/// Provides what the steps need, and runs them.
+fn run_steps(steps: &[Step], options: &Options) -> anyhow::Result<Done> {
+    let depth = options.depth();
+    if depth > Depth::Usual {
+        let needs: BTreeSet<_> = steps.iter().flat_map(|step| step.row.needs).collect();
+        for need in needs {
+            need.provide(!options.is_narrowed())?;
+        }
+    }
     let logs = root().join("target/xtask");
     std::fs::create_dir_all(&logs).context("cannot make a folder for logs")?;
     let entries = steps.iter().zip(1..).map(|(step, number)| Entry {
@@ -158,21 +209,6 @@ fn run_steps(steps: &[Step], depth: Depth) -> anyhow::Result<Vec<(&'static str, 
     Ok(entries
         .filter_map(|entry| Some((entry.step.row.name, entry.outcome.into_inner()?)))
         .collect())
-}
-
-/// `cargo xtask e2e`, which pages of release 0.4.0 name: passes the options of `cargo test` to the runner.
-pub(crate) fn end_to_end(options: &[&str]) -> anyhow::Result<bool> {
-    let mut cargo = workspace::command(env!("CARGO"));
-    let mut runner = workspace::command(step::runner());
-    runner.env("ROCKETMQ_BIN", step::tested_binary());
-    if !given_image() {
-        runner.envs([catalogue::DEV_IMAGE]);
-    }
-    Ok(cargo
-        .args(catalogue::BUILD_BINARIES.split(' '))
-        .status()?
-        .success()
-        && runner.arg("test").args(options).status()?.success())
 }
 
 /// Whether the image is there already: an archive of it, or one that a given cluster pulls.

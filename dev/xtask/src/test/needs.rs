@@ -4,7 +4,7 @@
 //! own package manager; otherwise says what is missing and how to get it.
 
 use super::row::Depth;
-use crate::workspace::{self, root, say};
+use crate::workspace::{root, say};
 use anyhow::Context as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -30,8 +30,6 @@ pub(super) enum Need {
     Cluster,
     /// The same, and what copies images.
     Registry,
-    /// The commits of earlier releases.
-    History,
 }
 
 struct Tool {
@@ -168,7 +166,6 @@ impl Need {
                 provide(CLUSTER)?;
             }
             Self::Registry => offer(&[CLUSTER, &[&FAKETIME, &SKOPEO]].concat()),
-            Self::History => {}
         }
         Ok(())
     }
@@ -180,19 +177,9 @@ impl Need {
                 Some("this client needs JDK 17 or later, and Maven")
             }
             Self::NewGo if !go_makes_grpc_client() => Some("this client needs Go 1.24 or later"),
-            Self::History if depth <= Depth::Ci && !has_history() => {
-                Some("this clone lacks the earlier releases: run `git fetch --unshallow`")
-            }
             _ => None,
         }
     }
-}
-
-/// A shallow clone lacks it, and so does a new repository that was made from the files alone.
-fn has_history() -> bool {
-    /// Release 0.4.0.
-    const COMMIT: &str = "24c71b41";
-    workspace::output("git", &["cat-file", "-e", COMMIT]).is_ok()
 }
 
 fn offer(wanted: &[&Tool]) {

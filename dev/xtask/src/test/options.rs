@@ -1,10 +1,10 @@
 //! The command line of `cargo xtask test`.
 //!
-//! **Invariant:** a depth, label or part that does not exist is an error that names the nearest one.
+//! **Invariant:** a depth, label or slice that does not exist is an error that names the nearest one.
 
-use super::aliases;
 use super::catalogue::{self, RUST};
 use super::row::{Depth, Kind, Row};
+use super::slices::{self, Slice};
 use anyhow::Context as _;
 use std::collections::BTreeSet;
 
@@ -79,16 +79,20 @@ pub(super) struct Options {
     pub(super) seed: Option<u32>,
     pub(super) list: bool,
     pub(super) list_suites: bool,
+    pub(super) list_slices: bool,
+    /// Whether that list is JSON.
+    pub(super) json: bool,
+    /// The slices that `--slice` names.
+    pub(super) slices: Vec<Slice>,
     pub(super) production_image: bool,
 }
 
 impl Options {
     /// `packages` are the names of the workspace's crates.
     pub(super) fn parse(words: &[&str], packages: &[&str]) -> anyhow::Result<Self> {
-        let words = words
+        let mut words = words
             .iter()
             .flat_map(|word| word.splitn(if word.starts_with("--") { 2 } else { 1 }, '='));
-        let mut words = aliases::expand(words)?.into_iter();
         let mut options = Self::default();
         while let Some(word) = words.next() {
             let mut value = || {
@@ -98,6 +102,12 @@ impl Options {
             match word {
                 "--list" => options.list = true,
                 "--suites" => options.list_suites = true,
+                "--slices" => options.list_slices = true,
+                "--slice" => options.slices.extend(slices::named(value()?)?),
+                "-o" => {
+                    anyhow::ensure!(value()? == "json", "-o takes only `json`");
+                    options.json = true;
+                }
                 "--production-image" => options.production_image = true,
                 "--skip" => options.skips.push(Filter::parse(value()?, packages)),
                 "--label" => options.labels.push(label(value()?)?),
@@ -116,7 +126,24 @@ impl Options {
             options.since.is_none() || options.depth() == Depth::Quick,
             "--since needs --depth quick"
         );
+        anyhow::ensure!(
+            options.list_slices || !options.json,
+            "-o json needs --slices"
+        );
+        anyhow::ensure!(
+            options.slices.is_empty() || options.runs_slices(),
+            "a slice runs whole, as the depth full has it: give --slice no filter, label, --skip, \
+             --production-image or other depth"
+        );
         Ok(options)
+    }
+
+    /// Whether the run is made of whole slices, whose passes are recorded.
+    pub(super) fn runs_slices(&self) -> bool {
+        self.depth() == Depth::Full
+            && !self.is_narrowed()
+            && self.skips.is_empty()
+            && !self.production_image
     }
 
     /// Whether filters or labels narrow the run.
@@ -125,7 +152,7 @@ impl Options {
     }
 
     pub(super) fn depth(&self) -> Depth {
-        let otherwise = if self.is_narrowed() {
+        let otherwise = if self.is_narrowed() || !self.slices.is_empty() {
             Depth::Full
         } else {
             Depth::Usual
@@ -191,13 +218,20 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_label_depth_or_part_is_an_error_with_the_nearest_one() {
+    fn an_unknown_label_depth_or_slice_is_an_error_with_the_nearest_one() {
         assert!(error(&["--label", "fualts"]).contains("Did you mean `faults`?"));
         assert!(error(&["--label=stalls"]).contains("cargo xtask test stalls::"));
         assert!(error(&["--depth=quik"]).contains("Did you mean `quick`?"));
-        assert!(error(&["--only", "stall"]).contains("Did you mean `stalls`?"));
+        assert!(error(&["--slice", "stalls1"]).contains("Did you mean `stalls-1`?"));
         assert_eq!(error(&["--skip"]), "--skip needs a value");
         assert_eq!(error(&["--since", "main"]), "--since needs --depth quick");
+    }
+
+    #[test]
+    fn a_slice_cannot_be_narrowed() {
+        for word in ["a", "--label=faults", "--skip=a", "--depth=ci"] {
+            assert!(error(&["--slice=upgrade", word]).contains("runs whole"));
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ use super::change::Change;
 use super::needs::Need;
 use super::options::{Filter, Options};
 use super::row::{Depth, Kind, Reason, Row};
+use super::slices::Slice;
 use super::step::{Step, Tests};
 use std::collections::BTreeSet;
 
@@ -27,6 +28,8 @@ pub(super) struct Planner<'a> {
     options: &'a Options,
     /// At the quick depth.
     change: Option<&'a Change>,
+    /// If the run is one slice of the depth `full`.
+    slice: Option<&'a Slice>,
     list: &'a mut Lister<'a>,
     /// The filters and skips that have matched.
     matched: BTreeSet<&'a str>,
@@ -43,10 +46,15 @@ impl<'a> Planner<'a> {
         Self {
             options,
             change,
+            slice: None,
             list,
             matched: BTreeSet::new(),
             seen: Vec::new(),
         }
+    }
+
+    pub(super) fn within(self, slice: Option<&'a Slice>) -> Self {
+        Self { slice, ..self }
     }
 
     /// `has_image` says that the caller names an image for the Kubernetes tests.
@@ -88,6 +96,9 @@ impl<'a> Planner<'a> {
     /// Whether the depth and the labels admit the row, and if so, whether only its sample.
     fn admits(&self, row: &Row) -> Option<Extent> {
         let options = self.options;
+        if let Some(slice) = self.slice {
+            return slice.has(row).then_some(Extent::Whole);
+        }
         let has_label = row.labels().any(|label| options.labels.contains(&label));
         if !options.labels.is_empty() && !has_label {
             return None;
@@ -116,8 +127,12 @@ impl<'a> Planner<'a> {
         self.matched.extend(whole.map(|it| it.given.as_str()));
         let is_whole = filters.iter().all(|it| it.is_whole());
         let change = self.change.filter(|_| row.kind == Kind::Rust);
-        let must_list =
-            !is_whole || !skips.is_empty() || change.is_some() || (options.list && !row.is_repeat);
+        let part = self.slice.filter(|slice| slice.is_part());
+        let must_list = !is_whole
+            || !skips.is_empty()
+            || change.is_some()
+            || part.is_some()
+            || (options.list && !row.is_repeat);
         let packages = packages(&filters, change);
         let listed = if must_list {
             (self.list)(row, &packages)?
@@ -137,6 +152,9 @@ impl<'a> Planner<'a> {
                     && (self.match_any(&filters, test) || filters.is_empty())
                     && !self.match_any(&skips, test)
             });
+            if let Some(part) = part {
+                tests = part.share(tests);
+            }
             if tests.is_empty() {
                 return Ok(None);
             }

@@ -14,7 +14,7 @@ pub(super) enum Depth {
     Usual,
     /// What every change must pass.
     Ci,
-    /// All that one host runs in some hours.
+    /// All that one host runs in some hours, in [slices](super::slices).
     Full,
     /// Also what needs a job of its own in the weekly workflow.
     Weekly,

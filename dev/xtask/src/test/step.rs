@@ -285,7 +285,7 @@ pub(super) fn runner() -> PathBuf {
 }
 
 /// The dev build, unless `ROCKETMQ_BIN` names another.
-pub(super) fn tested_binary() -> PathBuf {
+fn tested_binary() -> PathBuf {
     let given = std::env::var_os("ROCKETMQ_BIN");
     // The steps run in the workspace's root, not in the caller's folder.
     let given = given.and_then(|path| std::path::absolute(path).ok());

@@ -143,10 +143,7 @@ fn ci_begins_with_the_lints_and_runs_samples_whose_tests_may_not_skip_themselves
     assert_eq!(steps[0].row.name, "clippy");
     let samples = steps.iter().filter(|step| !step.may_skip);
     let samples: Vec<_> = samples.map(|step| step.row.name).collect();
-    assert_eq!(
-        samples,
-        ["durability", "kill", "stalls", "upgrade", "kubernetes"]
-    );
+    assert_eq!(samples, ["durability", "kill", "stalls", "kubernetes"]);
     assert_eq!(names(&["--depth=ci", "--list", "stalls::"]).len(), 1);
     assert!(
         plan(&["--depth=full"])
@@ -167,58 +164,19 @@ fn kubernetes_runs_the_dev_build_unless_the_production_image_is_asked_for() {
 }
 
 #[test]
-fn each_part_of_release_0_4_selects_at_least_what_it_did() {
-    let grpc = "java-grpc python-grpc node-grpc go-grpc rust-grpc";
-    let more = "lifecycle charts go mqadmin security differential-sample";
-    let rest = "rust-thorough benchmark-harness simulation lite archive retention migrate durability failover-network \
-        failover-java upgrade archive-others retention-others lifecycle-others lite-others order stuck outages \
-        migrate-others differential differential-grpc console kill unnoticed lite-limits swap swap-light swap-timers \
-        swap-transactions portable first-run manual java-binary admin-java sql python-grpc node-grpc go-grpc rust-grpc \
-        quotas security-others laptop stalls kubernetes kubernetes-ipv6 release image";
-    let mut parts = vec![
-        ("ci", format!("clippy {more} kubernetes")),
-        ("rest", rest.to_owned()),
-        (
-            "all",
-            format!("rust doc failover java java-grpc {more} {rest}"),
-        ),
-        (
-            "clients",
-            format!("java java-binary mqadmin admin-java go {grpc} swap first-run"),
-        ),
-    ];
-    let others = [
-        ("grpc", grpc),
-        ("unit", "rust doc"),
-        ("java", "java java-binary sql"),
-        ("differential", "differential differential-grpc"),
-        ("security", "security security-others"),
-        ("laptop", "laptop manual"),
-        ("swap", "swap swap-light swap-timers swap-transactions"),
-        ("failover", "failover failover-network failover-java"),
-        ("archive", "archive archive-others"),
-        ("retention", "retention retention-others"),
-        ("lifecycle", "lifecycle lifecycle-others"),
-        ("lite", "lite lite-others lite-limits swap-light"),
-        ("migrate", "migrate migrate-others"),
-        ("arm64", "build-arm64 arm64"),
-        ("kubernetes", "build-image charts kubernetes"),
-        ("kubernetes-soak", "build-image kubernetes-soak"),
-    ];
-    let single = "mqadmin admin-java go manual first-run console portable kill unnoticed durability stalls large \
-        upgrade quotas stuck outages order simulation release charts";
-    let single = single.split_whitespace().map(|name| (name, name));
-    parts.extend(
-        single
-            .chain(others)
-            .map(|(part, suites)| (part, suites.to_owned())),
+fn a_slice_has_its_suites_whole_or_its_share_of_one_and_their_builds() {
+    let steps = |name| {
+        let options = Options::parse(&["--slice", name], &[]).unwrap();
+        let mut list = |row: &Row, _: &[String]| Ok(list(row));
+        let planner = Planner::new(&options, None, &mut list);
+        planner.within(options.slices.first()).plan(false).unwrap()
+    };
+    let rows: Vec<_> = steps("durability").iter().map(|it| it.row.name).collect();
+    assert_eq!(rows, ["build-binaries", "durability", "kill", "outages"]);
+    let names = |name| steps(name).iter().flat_map(Step::names).collect::<Vec<_>>();
+    assert_eq!(
+        names("durability"),
+        ["durability::all", "kill::all", "outages::all"]
     );
-    for (part, suites) in parts {
-        let steps = plan(&["--only", part]).unwrap();
-        for suite in suites.split_whitespace() {
-            let is_there = |step: &Step| step.row.name == suite && (step.may_skip || part == "ci");
-            assert!(steps.iter().any(is_there), "--only {part} lacks {suite}");
-        }
-    }
-    assert_eq!(rows(&["--full"]), rows(&["--only", "all"]));
+    assert_eq!(names("stalls-2"), ["stalls::pair: a slow replica"]);
 }

@@ -32,7 +32,7 @@ pub(crate) struct Options {
     /// The systems to compare, as far as a scenario can run them [default: its own]
     #[arg(long, alias = "servers", value_enum, num_args = 0.., value_delimiter = ',')]
     systems: Option<Vec<System>>,
-    /// The binary of the system `release` [default: E2E_RELEASE_0_4_BIN, or else a build of release 0.4.0]
+    /// The binary of the system `release` [default: E2E_LAST_RELEASE_BIN, or else a build of the last release]
     #[arg(long, value_name = "FILE")]
     release: Option<PathBuf>,
     /// Rounds, in each of which every system has one turn; ratios have an interval from 6 on [default: see --list]

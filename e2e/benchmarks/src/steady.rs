@@ -125,9 +125,8 @@ fn judge(row: &mut Row, plan: &Plan, load: Load) {
     row.require_no_regression(OURS, &[CpuMicrosPerMessage, CorePercent, AnonymousMib]);
     if load.fixed_rate().is_none() {
         row.require_no_regression(OURS, &[MessagesPerSecond]);
-    } else if !goals.iter().any(|it| it.figure == FlushesPerMessage) {
-        // Fewer flushes cost latency, for which such a row has a goal of its own.
-        row.require_no_regression(OURS, &[P50Micros, P99Micros]);
+    } else {
+        row.require_no_regression(OURS, &[P50Micros, P99Micros, FlushesPerMessage]);
     }
 }
 

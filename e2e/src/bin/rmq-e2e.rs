@@ -60,6 +60,8 @@ enum Command {
     /// The `compare` commands, which `cargo xtask bench` runs
     #[command(external_subcommand)]
     Compare(Vec<String>),
+    /// Have a binary write a cluster's data, and store it for the suite `formats`
+    Store(suite::StoreOptions),
     /// Used by the suites: ask the runner to restart the broker
     Restart {
         /// The runner's socket
@@ -80,6 +82,7 @@ fn main() -> ExitCode {
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
         Command::Compare(words) => forward(&words),
         Command::Campaign(options) => suite::run_campaign(&options),
+        Command::Store(options) => suite::store_folder(&options).map(|()| true),
         Command::Lifecycle(options) => suite::run_lifecycle(&options),
         Command::Long(options) => suite::run_long(&options).and_then(|figures| {
             writeln!(std::io::stdout(), "passed: {figures}")?;

@@ -54,7 +54,7 @@ pub(super) const TESTS: [(&str, Test); 8] = [
         example(scratch, || go(scratch))
     }),
     (
-        "scripts of release 0.4.0 give the same JSON and exit status",
+        "scripts of the last release give the same JSON and exit status",
         super::scripts::of_the_last_release,
     ),
 ];

@@ -1,8 +1,8 @@
-//! Command lines of release 0.4.0, run by that release and by this code against one cluster.
+//! Command lines of the last release, run by that release and by this code against one cluster.
 //!
 //! **Invariant:** this code ends with the same status and prints every JSON field with the same value, also at a terminal.
 
-use super::durability::earlier::{self, Profile, RELEASE_0_4};
+use super::fixtures::last_release;
 use crate::cluster::{Cluster, program};
 use crate::poll::until_done;
 use anyhow::{Context as _, ensure};
@@ -62,7 +62,7 @@ struct Outcome {
 }
 
 pub(super) fn of_the_last_release(home: &Path) -> anyhow::Result<()> {
-    let old = earlier::binary(RELEASE_0_4, Profile::Debug)?;
+    let old = last_release::binary()?;
     let new = program()?.canonicalize()?;
     let cluster = Cluster::up()?;
     let run = |program: &Path, words: &str, at_terminal: bool| {

@@ -10,8 +10,8 @@ use super::runner::{List, Suite};
 use super::table::names;
 use super::{
     admin_java, archive, arm64, clients, console, differential, durability, failover, first_run,
-    kill, laptop, large, lifecycle, lite, lite_limits, long, manual, migration, order, outages,
-    quotas, security, sql, stalls, stuck, swap, unnoticed,
+    formats, kill, laptop, large, lifecycle, lite, lite_limits, long, manual, migration, order,
+    outages, quotas, security, sql, stalls, stuck, swap, unnoticed,
 };
 use crate::kubernetes::{self, Set};
 
@@ -107,8 +107,11 @@ pub(super) const SUITES: &[Suite] = &[
     Suite::new("long", "The production example for twenty minutes, and a planted leak that must fail such a run",
         |it| Ok(it.chosen.in_turn(long::TESTS, |(_, play)| play())))
         .lists(|| Ok(names(long::TESTS))).ignored(),
-    Suite::new("upgrade", "A cluster of an earlier commit, rolled to this code under load",
-        |it| durability::run_upgrade(it.chosen))
+    Suite::new("formats", "Stopped clusters and archives of every format, opened from stored folders",
+        |it| formats::run(it.chosen))
+        .lists(formats::tests).draws(OfName),
+    Suite::new("upgrade", "A cluster of the last release, rolled to this code and back under timers, transactions and lite topics",
+        |it| durability::upgrade::run(it.chosen))
         .lists(|| Ok(names(durability::upgrade::CASES))).draws(OfName),
     Suite::new("archive", "Clusters that archive to MinIO, Garage and a folder, and are lost and restored",
         |it| Ok(archive::run(archive::CORE, it.chosen)))
@@ -140,7 +143,7 @@ pub(super) const SUITES: &[Suite] = &[
     Suite::new("lite", "Lite topics through a kill, a switchover, a proxy restart, damage and quotas",
         |it| Ok(lite::run(it.chosen)))
         .lists(|| Ok(lite::tests())).draws(OfName),
-    Suite::new("lite-others", "The same through more faults, their expiry, a restore and an upgrade",
+    Suite::new("lite-others", "The same through more faults, their expiry and a restore",
         |it| Ok(lite::run_others(it.chosen)))
         .lists(|| Ok(names(lite::OTHERS))).draws(OfName),
     Suite::new("order", "Topics that keep their order, through changes of their queues, kills, an outage and an upgrade",
@@ -170,7 +173,4 @@ pub(super) const SUITES: &[Suite] = &[
     Suite::new("kubernetes-tools", "No test: makes helm and the node image for `kubernetes`, and must end before that begins",
         |_| kubernetes::prepare())
         .lists(NO_TESTS).any_server(),
-    Suite::new("last-release", "No test: builds the release from which CI upgrades",
-        |_| durability::earlier::prepare_last_release())
-        .lists(NO_TESTS),
 ];

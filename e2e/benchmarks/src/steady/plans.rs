@@ -6,10 +6,8 @@ use super::{Load, Shape};
 use crate::goals::Goal;
 use crate::options::Options;
 use crate::options::Rate::{self, Fixed, Highest};
-use crate::results::Figure::{
-    CpuMicrosPerMessage as Cpu, FlushesPerMessage, P50Micros, P99Micros, P999Micros,
-};
-use crate::results::{FLOOR, JAVA, KAFKA, NATS, RELEASE};
+use crate::results::Figure::{CpuMicrosPerMessage as Cpu, P50Micros, P99Micros, P999Micros};
+use crate::results::{FLOOR, JAVA, KAFKA, NATS};
 use crate::systems::System::{self, Floor, Itself, Java, Kafka, Nats, Ours, Release};
 use crate::systems::{Clients, Flush, Setup};
 use std::time::Duration;
@@ -99,7 +97,6 @@ const RECOMMENDED: Plan = Plan {
         Some(2500) => vec![
             Cpu.goal(0.45, JAVA).or(1.25, FLOOR),
             P50Micros.goal(0.5, JAVA),
-            FlushesPerMessage.goal(0.5, RELEASE),
         ],
         Some(500) => vec![Cpu.goal(0.33, JAVA), P99Micros.goal(1.0, JAVA)],
         None => vec![Cpu.goal(0.33, JAVA)],
@@ -140,7 +137,7 @@ const PROXIED: Plan = Plan {
     rates: &[Highest, Fixed(200), Fixed(600)],
     warm_up_rate: Some(600),
     goals: |rate| match rate {
-        Some(600) => vec![Cpu.goal(0.8, RELEASE), Cpu.goal(1.0, JAVA)],
+        Some(600) => vec![Cpu.goal(1.0, JAVA)],
         _ => cheaper_than_the_others(rate),
     },
     ..GROUP

@@ -5,7 +5,6 @@
 
 mod campaign;
 pub(super) mod controllers;
-pub(super) mod earlier;
 pub mod quorum;
 mod relay;
 pub mod rig;
@@ -23,7 +22,6 @@ use rig::{Rig, Shape};
 use rmq_testing::Flush;
 
 pub use campaign::{CampaignOptions, run_campaign};
-pub use earlier::last_release_binary;
 pub use stall::{build_preload, hang_volume};
 
 type Play = fn() -> anyhow::Result<String>;
@@ -106,23 +104,4 @@ fn on(shape: Shape, play: fn(&mut Rig) -> anyhow::Result<String>) -> anyhow::Res
 
 pub(super) fn run(cases: &[(&str, Play)], chosen: &Chosen) -> Vec<Case> {
     chosen.side_by_side(cases, |(_, play)| play())
-}
-
-pub(super) fn run_upgrade(chosen: &Chosen) -> anyhow::Result<Vec<Case>> {
-    // Built first, so that no test runs beside a compiler.
-    for (commit, prefix) in [
-        (earlier::FORMAT_1, "format 1"),
-        (earlier::FORMAT_2, "format 2"),
-        (earlier::FORMAT_3, "format 3"),
-        (earlier::FORMAT_4, "format 4"),
-        (earlier::FORMAT_5, "format 5"),
-        (earlier::RELEASE_0_3, "release 0.3.0"),
-        (earlier::RELEASE_0_4, "release 0.4.0"),
-    ] {
-        let mut names = upgrade::CASES.iter().map(|(name, _)| *name);
-        if names.any(|name| name.starts_with(prefix) && chosen.has(name)) {
-            earlier::binary(commit, earlier::Profile::Debug)?;
-        }
-    }
-    Ok(run(upgrade::CASES, chosen))
 }

@@ -141,16 +141,6 @@ impl Rig {
         })
     }
 
-    /// Stops `up` cleanly, and runs `up` of `binary` on its folder. The history goes on.
-    pub(super) fn reopen(mut self, binary: &Path) -> anyhow::Result<Self> {
-        self.run.stop_load()?;
-        self.note("stop the cluster");
-        let manifest = self.run.group.cluster.manifest().to_owned();
-        let root = self.run.group.cluster.stop()?;
-        let (group, launcher) = up(&manifest, root, binary, Preload::Nothing)?;
-        Self::on(group, launcher, self.run.shared)
-    }
-
     /// Runs a test, and then checks the history and the logs of all members.
     pub(in crate::suite) fn judge(
         self,

@@ -3,8 +3,8 @@
 //! **Invariant:** pure. A pair is covered when a change directly follows another, or meets unread messages of a kind
 //! that were sent since the last change. Draws prefer the pairs that are still missing.
 
-use super::shape::Course;
-use super::step::{Change, Event, Kind, Life, Release, Step, Topic};
+use super::shape::{Binary, Course};
+use super::step::{Change, Event, Kind, Life, Step, Topic};
 use crate::suite::fixtures::chance::Chance;
 use crate::suite::fixtures::delivery::Habit;
 use std::collections::btree_map::Entry;
@@ -44,9 +44,17 @@ pub(super) fn pairs_of(life: &Life) -> BTreeSet<Pair> {
 /// The beginning of a life that covers a pair: the changes before its start, and the two after it.
 type Opening = (Vec<Change>, [Change; 2]);
 
+/// Only an opening can have the upgrade, because a life with one begins with the last release.
+fn first_course(pair: [Change; 2]) -> Course {
+    Course::new(if pair.contains(&Change::Upgrade) {
+        Binary::LastRelease
+    } else {
+        Binary::Tested
+    })
+}
+
 fn course_of((before, pair): &Opening) -> Option<Course> {
-    let first = Course::new(pair.iter().find_map(|it| it.release()));
-    let started = after(first, before)?.after(Step::Start)?;
+    let started = after(first_course(*pair), before)?.after(Step::Start)?;
     after(started, pair).and(Some(started))
 }
 
@@ -68,7 +76,7 @@ pub(super) struct Draw {
 impl Draw {
     pub(super) fn new(seed: u64, upgrades: bool) -> Self {
         let mut changes = Change::all();
-        changes.retain(|it| upgrades || it.release().is_none());
+        changes.retain(|it| upgrades || *it != Change::Upgrade);
         // Each of two changes needs at most one change before the start.
         let pairs: Vec<[Change; 2]> = changes
             .iter()
@@ -118,11 +126,9 @@ impl Draw {
     /// Adds steps only where they leave the life's pairs as they are.
     fn with_workers(&mut self, life: &Life) -> Life {
         let has_workers = self.chance.below(2) == 0;
-        let mut is_earlier = life.first_shape().earlier.is_some();
         let mut steps = Vec::new();
         for &step in life.steps() {
             let is_change = matches!(step, Step::Change(_));
-            is_earlier &= !matches!(step, Step::Change(Change::Upgrade(_)));
             if has_workers && (is_change || matches!(step, Step::Event(_))) {
                 steps.push(Step::Workers(self.chance.pick(&Habit::ALL)));
                 if self.chance.below(2) == 0 {
@@ -133,12 +139,8 @@ impl Draw {
             if is_change && self.chance.below(100) < FILL_PERCENT {
                 let waiting = [Kind::Delayed, Kind::Timer, Kind::Retried, Kind::InFlight];
                 let send = Step::Send(self.chance.pick(&waiting), Topic::Orders);
-                // An earlier release gets no message between a change and the next read: 0.2.0 would let a
-                // consumer group begin a new queue at its end.
-                if !is_earlier {
-                    steps.extend(has_workers.then_some(Step::Jobs));
-                    steps.extend([send, Step::Event(Event::Fill)]);
-                }
+                steps.extend(has_workers.then_some(Step::Jobs));
+                steps.extend([send, Step::Event(Event::Fill)]);
             }
         }
         Life::of(steps)
@@ -147,7 +149,7 @@ impl Draw {
     fn life(&mut self, changes: usize) -> Life {
         let (before, pair) = self.opening();
         let mut draft = Draft {
-            course: Course::new(pair.iter().find_map(|it| it.release())),
+            course: first_course(pair),
             steps: Vec::new(),
         };
         draft.add(before.into_iter().map(Step::Change).chain([Step::Start]));
@@ -158,15 +160,9 @@ impl Draw {
                 .copied()
                 .unwrap_or_else(|| self.change(draft.course, last));
             let step = Step::Change(change);
-            let upgrades = change.release().is_some();
-            // An earlier release loses messages in changes, so it gets its messages after them.
-            if draft.course.shape.earlier.is_some() && !upgrades {
-                draft.add([step, Step::Read]);
-            } else {
-                self.pass_time(&mut draft, step, index == 0 || upgrades);
-                self.send(&mut draft, change);
-                draft.add([step]);
-            }
+            self.pass_time(&mut draft, step, index == 0 || change == Change::Upgrade);
+            self.send(&mut draft, change);
+            draft.add([step]);
             if let Some(last) = last.replace(change) {
                 self.missing.remove(&(last.verb(), change.verb()));
             }
@@ -180,18 +176,9 @@ impl Draw {
         self.chance.shuffle(&mut all);
         all.sort_by_key(|(pair, (_, [_, second]))| {
             let is_missing = self.missing.contains(*pair);
-            (!is_missing, !(is_missing && second.release().is_some()))
+            (!is_missing, !(is_missing && *second == Change::Upgrade))
         });
         let mut opening = all[0].1.clone();
-        let release = self
-            .chance
-            .pick(&[Release::V0_2, Release::V0_3, Release::V0_4]);
-        let from_release = opening
-            .1
-            .map(|it| it.release().map_or(it, |_| Change::Upgrade(release)));
-        if course_of(&(opening.0.clone(), from_release)).is_some() {
-            opening.1 = from_release;
-        }
         for (change, percent) in [
             (Change::ArchiveOn, 80),
             (Change::LengthenRetention(Topic::Audit), 80),

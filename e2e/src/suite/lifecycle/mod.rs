@@ -35,7 +35,7 @@ use std::time::Instant;
 pub(crate) use clients::Clients;
 pub(crate) use play::{Attempt, Driver, Outcome, play};
 pub(crate) use shape::Shape;
-pub(crate) use step::{Change, Consumer, Event, Life, Release, Topic};
+pub(crate) use step::{Change, Consumer, Event, Life, Topic};
 
 /// Lives mostly wait for restarts and timers.
 const LANES: usize = 6;
@@ -53,7 +53,7 @@ const IN_ORDER: &[&str] = &[
      Read Send(Batch,Orders) MoveTopic(Orders) Send(Ordered,Orders) Promote",
     "AddReplica AddGroup KeepOrder Start Send(Ordered,Orders) AddQueues(Orders) Send(Ordered,Orders) Kill SecurityOn \
      Read Send(Ordered,Orders) Send(Transactional,Orders) RemoveQueues(Orders) Send(Ordered,Orders) Expire",
-    "AddGroup Start Send(Lite,Sessions) Upgrade(V0_2) KeepOrder Read MoveTopic(Sessions) Send(Lite,Sessions) \
+    "AddGroup Start Send(Lite,Sessions) Upgrade KeepOrder Read MoveTopic(Sessions) Send(Lite,Sessions) \
      MoveTopic(Orders) MoveTopic(Audit) Read RemoveGroup Send(Ordered,Audit) DeleteConsumer(Pullers) CreateConsumer(Pullers)",
     "AddGroup Start Send(Transactional,Audit) RemoveGroup KeepOrder AddGroup",
 ];
@@ -66,14 +66,23 @@ const OF_DELIVERY: &[&str] = &[
     "Start Workers(Pop) Jobs Restart Workers(Pull) Workers(Balancing)",
     "Start Jobs Workers(Simple)",
     "Start Workers(Pop) Jobs Fill Jobs Kill",
-    "Start Send(Delayed,Orders) Send(Retried,Orders) Send(InFlight,Audit) Upgrade(V0_4) Fill",
-    "SwitchMode Start Send(Plain,Orders) Expire Upgrade(V0_4) Jobs",
-    "Start Send(Timer,Orders) Send(Retried,Orders) Upgrade(V0_3) Jobs Fill",
+    "Start Send(Delayed,Orders) Send(Retried,Orders) Send(InFlight,Audit) Upgrade Fill",
+    "SwitchMode Start Send(Plain,Orders) Expire Upgrade Jobs",
+    "Start Send(Timer,Orders) Send(Retried,Orders) Upgrade Jobs Fill",
     "Start Workers(Simple) Jobs Restart Workers(Fifo)",
     "Start Workers(Pop) Jobs Workers(Namespaced) Jobs Workers(Pull) Jobs Workers(Prefixed)",
 ];
+/// Lives that join the long run, in which the upgrade meets compacted history with pending messages of every kind, and
+/// messages on both sides of a barrier.
+const OF_UPGRADE: &[&str] = &[
+    "AddReplica SecurityOn ArchiveOn LengthenRetention(Audit) Start Send(Batch,Audit) Read Send(Ordered,Audit) Expire \
+     PassWindow Send(Lite,Sessions) Read Send(Lite,Sessions) Send(Transactional,Audit) Send(Dead,Orders) \
+     Send(InFlight,Orders) Send(Retried,Orders) Send(Timer,Audit) Upgrade Send(Lite,Sessions) Read Expire PassWindow",
+    "ArchiveOn KeepOrder Start Send(Ordered,Orders) AddGroup Send(Ordered,Orders) Upgrade Send(Ordered,Orders) Read \
+     AddQueues(Orders) Send(Ordered,Orders)",
+];
 /// The seed and the changes of the long run, which covers every pair.
-const LONG: (u64, usize) = (1, 1050);
+const LONG: (u64, usize) = (1, 1068);
 
 /// `rmq-e2e lifecycle`
 #[derive(Debug, clap::Args)]
@@ -90,7 +99,7 @@ pub struct LifecycleOptions {
     /// Print the steps of each life on a line, for --steps, and play none
     #[arg(long)]
     list: bool,
-    /// Draw no upgrade, which needs a build of an earlier release
+    /// Draw no upgrade, which needs a build of the last release
     #[arg(long)]
     no_upgrade: bool,
     /// Report a life that fails without reducing it to the steps that it needs
@@ -174,7 +183,7 @@ pub(super) fn usual() -> anyhow::Result<Vec<(String, Life)>> {
 
 pub(super) fn others() -> anyhow::Result<Vec<(String, Life)>> {
     let mut lives = Draw::new(LONG.0, true).lives_with_workers(LONG.1);
-    for steps in IN_ORDER.iter().chain(OF_DELIVERY) {
+    for steps in IN_ORDER.iter().chain(OF_DELIVERY).chain(OF_UPGRADE) {
         lives.push(steps.parse()?);
     }
     Ok(named(lives))
@@ -196,11 +205,6 @@ pub(super) fn run(lives: Vec<(String, Life)>, chosen: &Chosen) -> anyhow::Result
     Ok(results
         .map(|(name, result)| Case::of(name, result))
         .collect())
-}
-
-/// Plays one life, which is given as text, under `rocketmq up`.
-pub(super) fn play_steps(steps: &str) -> anyhow::Result<String> {
-    play_one(&steps.parse()?, false)
 }
 
 /// Lives take the variants in turn.

@@ -280,8 +280,8 @@ impl Model {
             if message.has_lapsed(&self.shape) {
                 message.is_exposed = true;
                 self.causes.insert(Cause::Expired);
-                // Earlier releases report no loss, and none reports what a retention hides in a lite topic.
-                if self.shape.earlier.is_some() || message.queue.source == Source::Lite {
+                // Brokers do not report what a retention hides in a lite topic.
+                if message.queue.source == Source::Lite {
                     message.subscribers.clear();
                 }
             }
@@ -297,7 +297,7 @@ impl Model {
             message.is_exposed = true;
             // Brokers know that a group subscribes to a lite topic only once it has read from it.
             let is_unknown = message.queue.source == Source::Lite && !read.contains(&message.queue);
-            if is_unknown || self.shape.earlier.is_some() {
+            if is_unknown {
                 message.subscribers.clear();
             }
         }

@@ -3,7 +3,7 @@
 //! **Invariant:** pure. Every change ends as applied, if need be with a confirmation, so the shapes of a life are
 //! known before it is played.
 
-use super::step::{Change, Consumer, Event, Kind, Release, Step, Topic};
+use super::step::{Change, Consumer, Event, Kind, Step, Topic};
 use rmq_admin::GroupMode;
 use rmq_protocol::body::MessageRequestMode;
 use serde_json::{Value, json};
@@ -12,6 +12,13 @@ use serde_json::{Value, json};
 pub(super) const MOST: u8 = 3;
 /// Messages a second under [`Change::Quota`].
 pub(super) const QUOTA: u32 = 2000;
+
+/// What the servers run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Binary {
+    LastRelease,
+    Tested,
+}
 
 /// A topic's own retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,8 +68,7 @@ pub(crate) struct Shape {
     pub(super) is_bounded: bool,
     /// The mode that is set for the poppers.
     pub(super) mode: Option<MessageRequestMode>,
-    /// The release that runs instead of this code.
-    pub(super) earlier: Option<Release>,
+    pub(super) binary: Binary,
     topics: [Option<TopicShape>; 3],
     consumers: [bool; 3],
 }
@@ -88,8 +94,7 @@ impl Shape {
         } else {
             MessageRequestMode::Pop
         };
-        let has_modes = self.earlier.is_none_or(|it| it >= Release::V0_4);
-        (has_modes && self.has(Consumer::Poppers)).then_some(other)
+        self.has(Consumer::Poppers).then_some(other)
     }
 
     pub(super) fn consumers(self) -> impl Iterator<Item = Consumer> {
@@ -215,9 +220,6 @@ impl Shape {
             }
             Change::RetainByDefault => self.retains_by_default = is_archived,
             Change::Quota => self.has_quotas = !self.has_quotas,
-            Change::KeepOrder | Change::Bound if self.earlier == Some(Release::V0_2) => {
-                return None;
-            }
             Change::KeepOrder => self.keeps_order = true,
             Change::Bound => self.is_bounded = !self.is_bounded,
             Change::SwitchMode => self.mode = Some(before.other_mode()?),
@@ -233,7 +235,7 @@ impl Shape {
                 self.archive = Some((self.archive? + 1) % MOST);
             }
             Change::SecurityOn => self.is_secured = true,
-            Change::Upgrade(from) => self.earlier = self.earlier.filter(|it| *it != from),
+            Change::Upgrade => self.binary = Binary::Tested,
             Change::Reapply => return Some(self),
             Change::Restore => return is_archived.then_some(self),
         }
@@ -281,7 +283,7 @@ pub(super) struct Course {
 
 impl Course {
     /// One broker without an archive, which has not started yet.
-    pub(super) fn new(earlier: Option<Release>) -> Self {
+    pub(super) fn new(binary: Binary) -> Self {
         Self::before(Shape {
             groups: 1,
             replicas: 0,
@@ -294,7 +296,7 @@ impl Course {
             is_secured: false,
             is_bounded: false,
             mode: None,
-            earlier,
+            binary,
             topics: [Some(TopicShape::NEW); 3],
             consumers: [true; 3],
         })
@@ -315,9 +317,7 @@ impl Course {
         match step {
             Step::Start if self.has_started => return None,
             Step::Start => (self.has_started, self.undo) = (true, None),
-            Step::Change(
-                Change::Reapply | Change::Restore | Change::Promote | Change::Upgrade(_),
-            )
+            Step::Change(Change::Reapply | Change::Restore | Change::Promote | Change::Upgrade)
             | Step::Send(..)
             | Step::Read
             | Step::Jobs
@@ -330,7 +330,7 @@ impl Course {
             Step::Change(change) => {
                 self.shape = match self.undo.filter(|_| change == Change::Restore) {
                     Some(undo) => Shape {
-                        earlier: shape.earlier,
+                        binary: shape.binary,
                         ..undo
                     },
                     None => shape.after(change)?,
@@ -338,11 +338,6 @@ impl Course {
                 self.undo = shape.archive.and(Some(shape));
             }
             Step::Send(kind, topic) => return shape.takes(kind, topic).then_some(self),
-            Step::Jobs | Step::Workers(_) | Step::Event(Event::Squeeze | Event::Fill)
-                if shape.earlier.is_some() =>
-            {
-                return None;
-            }
             Step::Read
             | Step::Jobs
             | Step::Workers(_)

@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** a life is read from the text that it prints, so any failure can be played again.
 
-use super::shape::{Course, Shape};
+use super::shape::{Binary, Course, Shape};
 use crate::suite::fixtures::delivery::Habit;
 use anyhow::Context as _;
 use std::fmt;
@@ -78,14 +78,6 @@ impl Kind {
     ];
 }
 
-/// An earlier release with which a life can begin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Release {
-    V0_2,
-    V0_3,
-    V0_4,
-}
-
 /// What an administrator does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {
@@ -126,8 +118,8 @@ pub(crate) enum Change {
     Restore,
     /// A planned promotion of a standby.
     Promote,
-    /// A life that has this change begins with that release.
-    Upgrade(Release),
+    /// A life that has this change begins with the last release.
+    Upgrade,
 }
 
 impl Change {
@@ -150,9 +142,7 @@ impl Change {
             Self::KeepOrder,
             Self::Bound,
             Self::SwitchMode,
-            Self::Upgrade(Release::V0_4),
-            Self::Upgrade(Release::V0_3),
-            Self::Upgrade(Release::V0_2),
+            Self::Upgrade,
         ];
         for of_topic in [
             Self::AddQueues,
@@ -191,15 +181,7 @@ impl Change {
         }
     }
 
-    /// The release that it upgrades from.
-    pub(super) fn release(self) -> Option<Release> {
-        match self {
-            Self::Upgrade(release) => Some(release),
-            _ => None,
-        }
-    }
-
-    /// Its name without its topic, consumer group or release.
+    /// Its name without its topic or consumer group.
     pub(super) fn verb(self) -> String {
         let mut name = format!("{self:?}");
         name.truncate(name.find('(').unwrap_or(name.len()));
@@ -279,10 +261,11 @@ pub(crate) struct Life {
 impl Life {
     /// Leaves out the steps that are not possible.
     pub(super) fn of(mut steps: Vec<Step>) -> Self {
-        let mut course = Course::new(steps.iter().find_map(|step| match step {
-            Step::Change(change) => change.release(),
-            _ => None,
-        }));
+        let mut course = Course::new(if steps.contains(&Step::Change(Change::Upgrade)) {
+            Binary::LastRelease
+        } else {
+            Binary::Tested
+        });
         let mut first_shape = course.shape;
         steps.retain(|step| {
             let Some(next) = course.after(*step) else {

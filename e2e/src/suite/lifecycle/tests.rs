@@ -2,7 +2,7 @@
 
 use super::judge::{Sight, judge, judge_lags};
 use super::model::{Model, Progress, Queue, Source, Stage};
-use super::shape::Course;
+use super::shape::{Binary, Course};
 use super::step::Step;
 use super::*;
 use crate::suite::fixtures::delivery::{self, Habit};
@@ -159,7 +159,7 @@ fn the_long_run_covers_every_possible_pair_and_its_lives_are_read_from_their_tex
 
 #[test]
 fn a_fill_releases_a_message_that_was_due_only_if_it_has_deleted_the_open_file() {
-    let mut model = Model::new(Course::new(None).shape);
+    let mut model = Model::new(Course::new(Binary::Tested).shape);
     model.acknowledge(0, QUEUE, Stage::Due);
     model.undergo(Event::Fill);
     assert_eq!(model.promised().count(), 1);
@@ -169,26 +169,7 @@ fn a_fill_releases_a_message_that_was_due_only_if_it_has_deleted_the_open_file()
 }
 
 #[test]
-fn under_an_earlier_release_the_consumers_read_right_after_each_change() {
-    let lives = Draw::new(LONG.0, true).lives_with_workers(LONG.1);
-    let mut changes = 0;
-    for life in lives.iter().filter(|it| it.first_shape().earlier.is_some()) {
-        let steps: Vec<_> = life.played().map(|(_, step)| step).collect();
-        for pair in steps.windows(2) {
-            match pair[0] {
-                Step::Change(Change::Upgrade(_)) => break,
-                Step::Change(_) => assert_eq!(pair[1], Step::Read, "{life}"),
-                _ => continue,
-            }
-            changes += 1;
-        }
-    }
-    assert!(changes > 0);
-}
-
-#[test]
-fn the_long_lives_keep_order_switch_modes_bound_memory_fill_volumes_change_workers_and_begin_with_each_release()
- {
+fn the_long_lives_keep_order_switch_modes_bound_memory_fill_volumes_change_workers_and_upgrade() {
     let lives: Vec<_> = others().unwrap().into_iter().map(|it| it.1).collect();
     let steps = [
         Step::Jobs,
@@ -197,9 +178,7 @@ fn the_long_lives_keep_order_switch_modes_bound_memory_fill_volumes_change_worke
         Step::Change(Change::Bound),
         Step::Change(Change::SwitchMode),
         Step::Event(Event::Squeeze),
-        Step::Change(Change::Upgrade(Release::V0_2)),
-        Step::Change(Change::Upgrade(Release::V0_3)),
-        Step::Change(Change::Upgrade(Release::V0_4)),
+        Step::Change(Change::Upgrade),
     ];
     for step in steps.into_iter().chain(Habit::ALL.map(Step::Workers)) {
         let count = lives.iter().filter(|it| it.steps().contains(&step)).count();

@@ -1,4 +1,4 @@
-//! How lite topics begin and end: an upgrade, their expiry, and a restore.
+//! The expiry of lite topics, and their restore.
 //!
 //! **Invariant:** each test has a cluster of its own.
 
@@ -11,9 +11,7 @@ use crate::cluster::program;
 use crate::poll::{until, until_done, until_every};
 use crate::suite::archive::lab::Lab;
 use crate::suite::durability::controllers::fail_over;
-use crate::suite::durability::earlier::{self, FORMAT_2, Profile};
 use crate::suite::durability::rig::{Rig, Shape};
-use crate::suite::durability::upgrade::restart;
 use crate::suite::fixtures::group::Group;
 use crate::suite::fixtures::load::Shared;
 use anyhow::{Context as _, ensure};
@@ -130,37 +128,5 @@ fn expect_everywhere(
                 Ok(())
             },
         )
-    })
-}
-
-pub(super) fn upgrade() -> anyhow::Result<String> {
-    let earlier = earlier::binary(FORMAT_2, Profile::Debug)?;
-    Rig::start(Shape::THREE, &earlier)?.judge(|rig| {
-        let (group, lite) = (
-            rig.group(),
-            Lite {
-                parent: "new",
-                name: "one",
-            },
-        );
-        rig.launcher.install(&program()?)?;
-        let names = rig.master_first()?;
-        names[1..].iter().try_for_each(|name| restart(rig, name))?;
-        rig.run.switch_over()?;
-        rig.settle()?;
-        let refused = group.admin_verb(&["topic", "create", lite.parent, "--lite"]);
-        let said = refused.unwrap_or_else(|error| format!("{error:#}"));
-        ensure!(
-            said.contains("without lightQueues; finish the upgrade"),
-            "{said}"
-        );
-
-        restart(rig, &names[0])?;
-        group.create_parent(lite.parent, &[])?;
-        let master = group.master_address()?;
-        (0..3).try_for_each(|number| group.send_lite(&master, lite, number))?;
-        group.commit_lite(&master, lite, 2)?;
-        expect_everywhere(group, lite, 3, 2)?;
-        fail_over(rig)
     })
 }

@@ -12,7 +12,8 @@ mod stage;
 mod verdict;
 
 use crate::suite::{Case, Chosen, Outcome, table};
-use stage::Stage;
+
+pub(super) use stage::Stage;
 
 type OnStage = fn(&mut Stage<'_>) -> anyhow::Result<String>;
 type Alone = fn() -> anyhow::Result<String>;
@@ -67,10 +68,6 @@ pub(super) const OTHERS: &[(&str, Alone)] = &[
     (
         "a restored cluster has its lite topics, and a consumer goes on from its offsets",
         lifetime::restore,
-    ),
-    (
-        "a group refuses lite topics until its last member is upgraded",
-        lifetime::upgrade,
     ),
 ];
 

@@ -1,4 +1,4 @@
-//! A group of three with a proxy, under a load of lite topics that an official client consumes.
+//! A replicated group with a proxy, under a load of lite topics that an official client consumes.
 //!
 //! **Invariant:** every fault is followed by the history checker, and by a check that no offset fell back behind what
 //! the replicas had before it.
@@ -14,6 +14,7 @@ use crate::suite::fixtures::history::Seen;
 use crate::suite::fixtures::wire::TOPIC;
 use anyhow::Context as _;
 use std::collections::HashSet;
+use std::path::Path;
 use std::time::Duration;
 
 /// The field of a manifest that adds a proxy.
@@ -23,8 +24,8 @@ pub(super) const UNAIDED: Duration = Duration::from_secs(20);
 /// Enough for some lite topics to begin.
 const SENDS_AFTER_FAULT: usize = 20;
 
-pub(super) struct Stage<'a> {
-    pub(super) rig: &'a Rig,
+pub(in crate::suite) struct Stage<'a> {
+    pub(in crate::suite) rig: &'a Rig,
     pub(super) reader: Reader,
 }
 
@@ -45,8 +46,17 @@ impl Stage<'_> {
     pub(super) fn run(
         play: impl FnOnce(&mut Stage<'_>) -> anyhow::Result<String>,
     ) -> anyhow::Result<String> {
-        let manifest = Shape::THREE.manifest_with(&format!(", {PROXY}"), "");
-        let (rig, reader) = Rig::start_with(&manifest, &program()?, prepare)?;
+        Self::run_on(Shape::THREE, &program()?, play)
+    }
+
+    /// The same on a group of this shape, which begins with this binary.
+    pub(in crate::suite) fn run_on(
+        shape: Shape,
+        binary: &Path,
+        play: impl FnOnce(&mut Stage<'_>) -> anyhow::Result<String>,
+    ) -> anyhow::Result<String> {
+        let manifest = shape.manifest_with(&format!(", {PROXY}"), "");
+        let (rig, reader) = Rig::start_with(&manifest, binary, prepare)?;
         rig.judge(|rig| {
             let mut stage = Stage { rig, reader };
             let found = play(&mut stage).and_then(|figures| {
@@ -59,7 +69,7 @@ impl Stage<'_> {
     }
 
     /// Inflicts a fault, after which the consumer must catch up within `limit`. Returns what it noticed.
-    pub(super) fn through(
+    pub(in crate::suite) fn through(
         &mut self,
         limit: Duration,
         fault: impl FnOnce(&Rig) -> anyhow::Result<()>,

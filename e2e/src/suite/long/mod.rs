@@ -23,8 +23,8 @@ mod tls;
 mod traffic;
 mod usage;
 
-use super::durability::earlier::{self, Profile, RELEASE_0_4};
 use super::fixtures::chance::{self, Chance};
+use super::fixtures::last_release;
 use super::fixtures::launcher::compile_library;
 use crate::cluster::{program, project_root};
 use anyhow::Context as _;
@@ -154,7 +154,7 @@ fn play(options: &LongOptions) -> anyhow::Result<Ended> {
     let first_binary = if options.no_upgrade {
         program()?
     } else {
-        earlier::binary(RELEASE_0_4, Profile::Debug)?
+        last_release::binary()?
     };
     let site = Site::start(&first_binary, preload.as_deref())?;
     let folders = format!(

@@ -4,7 +4,7 @@
 
 mod stage;
 
-use super::durability::earlier::{self, FORMAT_3, Profile};
+use super::fixtures::last_release;
 use super::unnoticed::{EventReport, KEYED_TOPICS, ROUTE_REFRESH};
 use super::{Case, Chosen};
 use crate::cluster::{program, signal};
@@ -126,7 +126,7 @@ fn outage() -> anyhow::Result<String> {
 }
 
 fn upgrade() -> anyhow::Result<String> {
-    let before = earlier::binary(FORMAT_3, Profile::Debug)?;
+    let before = last_release::binary()?;
     let stage = Stage::start(&before, (11, 0), &KEYED_TOPICS[..4])?;
     stage.create(11, 1)?;
     let mut load = stage.load(&[])?;

@@ -10,7 +10,7 @@ pub(super) mod timers;
 pub(super) mod transactions;
 mod vacated;
 
-use super::durability::earlier::{self, Profile, RELEASE_0_4};
+use super::fixtures::last_release;
 use super::{Case, Chosen, table};
 use crate::cluster::program;
 use crate::java::{self, JavaTools, path_text};
@@ -37,7 +37,7 @@ const PERSIST: Duration = Duration::from_mins(1);
 enum By {
     Java,
     Ours,
-    /// Release 0.4.0 of ours.
+    /// Our last release.
     LastRelease,
 }
 
@@ -45,7 +45,7 @@ impl By {
     /// Which of our binaries runs, unless Java does.
     fn binary(self) -> anyhow::Result<PathBuf> {
         match self {
-            Self::LastRelease => earlier::binary(RELEASE_0_4, Profile::Debug),
+            Self::LastRelease => last_release::binary(),
             Self::Java | Self::Ours => program(),
         }
     }

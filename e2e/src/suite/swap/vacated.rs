@@ -19,7 +19,7 @@ pub(super) const SCENARIOS: &[(&str, By)] = &[
         By::Java,
     ),
     (
-        "release 0.4.0 serves a folder whose delayed messages have left their file",
+        "the last release serves a folder whose delayed messages have left their file",
         By::LastRelease,
     ),
 ];
@@ -35,7 +35,7 @@ const PRECISION_MILLIS: i64 = 1000;
 
 impl Folder<'_> {
     pub(super) fn play_vacated(&self, second: By) -> anyhow::Result<()> {
-        // A build of the earlier release must not use up the delay.
+        // A build of the last release must not use up the delay.
         second.binary()?;
         let delay = DELAY * patience();
         self.add_setting(&format!("messageDelayLevel={}s", delay.as_secs()))?;

@@ -4,7 +4,6 @@
 
 pub mod aging;
 pub mod feed;
-mod mixed;
 mod readers;
 mod uses;
 
@@ -36,20 +35,8 @@ pub(in crate::suite) const CORE: &[Test] = &[
     ),
 ];
 
-pub(in crate::suite) const OTHERS: &[Test] = &[
-    (
-        "official clients read a topic in order through expiry, a failover, compaction and an outage of a minute",
-        Store::Minio,
-        |lab| readers::through_faults(lab, Duration::from_mins(1)),
-    ),
-    (
-        "a group with a member of 0.2.0 keeps its history when the archive moves",
-        Store::Folder,
-        mixed::moved_archive,
-    ),
-    (
-        "a group with a member of 0.2.0 keeps a topic that was deleted and created again",
-        Store::Folder,
-        mixed::deletion,
-    ),
-];
+pub(in crate::suite) const OTHERS: &[Test] = &[(
+    "official clients read a topic in order through expiry, a failover, compaction and an outage of a minute",
+    Store::Minio,
+    |lab| readers::through_faults(lab, Duration::from_mins(1)),
+)];

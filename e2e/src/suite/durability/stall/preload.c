@@ -5,6 +5,7 @@
 //     RUNNER_PID FLUSH_MILLIS SPIKE_MILLIS WRITES_HANG CLOCK_SECONDS OWN_PORT [PORT...]
 //
 // A benchmark sets E2E_FLUSH_MICROS instead, which delays every flush and starts no thread.
+// The writer of stored folders sets E2E_CLOCK_SECONDS, which shifts the clock from the start and starts none either.
 //
 // Invariant: nothing outside the process changes. A call that hangs only sleeps, so SIGKILL always ends the process,
 // and every fault ends with the runner.
@@ -204,6 +205,11 @@ __attribute__((constructor)) static void start(int count, char **words) {
     const char *fixed = getenv("E2E_FLUSH_MICROS");
     if (fixed) {
         fixed_flush_micros = atol(fixed);
+        return;
+    }
+    const char *shift = getenv("E2E_CLOCK_SECONDS");
+    if (shift) {
+        clock_seconds = atol(shift);
         return;
     }
     volume = getenv("E2E_VOLUME");

@@ -16,10 +16,8 @@ use crate::suite::archive::retention::aging::{backdate, log_files, log_start};
 use crate::suite::fixtures::delivery::DELETION;
 use anyhow::Context as _;
 use rmq_admin::ConfigMap;
-use rmq_protocol::body::ConsumerOffsets;
 use rmq_protocol::remoting::{Command, request_code};
 use rustix::process::Signal;
-use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -219,36 +217,6 @@ impl Site {
             })?;
         }
         Ok(())
-    }
-
-    /// Waits until the volume of each master has an offset for every queue in which a consumer group has one.
-    pub(super) fn await_saved_offsets(&self) -> anyhow::Result<()> {
-        let queues_of = |json: &[u8]| {
-            let table = ConsumerOffsets::from_json(json)?.offset_table;
-            let queues = table.into_iter().flat_map(|(reader, offsets)| {
-                offsets
-                    .into_keys()
-                    .map(move |queue| (reader.clone(), queue))
-            });
-            anyhow::Ok(queues.collect::<BTreeSet<_>>())
-        };
-        let masters = self.masters()?;
-        let members = self.report.brokers.iter();
-        for master in members.filter(|it| masters.contains(&it.address)) {
-            let request = Command::request(request_code::GET_ALL_CONSUMER_OFFSET);
-            let known = queues_of(&self.clients.ask(&master.address, request, &[])?.body)?;
-            let file = self.volume(master).join("config/consumerOffset.json");
-            until(LIMIT, "the saved offsets", || {
-                let saved = fs::read(&file).map_or(Ok(BTreeSet::new()), |it| queues_of(&it))?;
-                Ok(known.is_subset(&saved))
-            })?;
-        }
-        Ok(())
-    }
-
-    pub(super) fn kill_controller(&self) -> anyhow::Result<()> {
-        let owner = owner_of(&self.folder().join("controller-0/data"))?;
-        signal(owner, Signal::KILL)
     }
 
     /// Every request to the bucket fails, until each group has taken a send and reports the failure.

@@ -68,7 +68,7 @@ pub(super) fn cluster(shape: &Shape, url: Option<&str>) -> Value {
     if let Some(variant) = variant_of(shape) {
         variant::set_in_spec(variant, &mut spec);
     }
-    if shape.is_tuned && shape.earlier.is_none() {
+    if shape.is_tuned {
         spec["brokers"]["config"]["syncFlushMaxDelayMillis"] = "10".into();
     }
     if shape.is_bounded {

@@ -9,15 +9,13 @@ mod site;
 
 use super::clients::group_name;
 use super::play::Moment;
-use super::shape::{MOST, QUOTA};
-use super::{
-    Attempt, Change, Clients, Consumer, Driver, Event, Life, Outcome, Release, Shape, Topic, play,
-};
+use super::shape::{Binary, MOST, QUOTA};
+use super::{Attempt, Change, Clients, Consumer, Driver, Event, Life, Outcome, Shape, Topic, play};
 use crate::cluster::program;
 use crate::process::End;
 use crate::suite::archive::lab::check_logs;
-use crate::suite::durability::earlier::{self, FORMAT_3, Profile, RELEASE_0_3, RELEASE_0_4};
 use crate::suite::fixtures::delivery::{Loss, Progress, Tally};
+use crate::suite::fixtures::last_release;
 use crate::variant;
 use anyhow::Context as _;
 use events::{Closed, NO_GRACE, SHORTEST_WINDOW};
@@ -37,13 +35,11 @@ pub(super) fn live(life: &Life, keeps_failure: bool) -> anyhow::Result<Tally> {
     played.with_context(|| format!("logs and data: {}", folder.path().display()))
 }
 
-/// The binary that runs a shape. An earlier release is built if need be.
+/// The binary that runs a shape. The last release is built if need be.
 pub(super) fn binary(shape: &Shape) -> anyhow::Result<PathBuf> {
-    match shape.earlier {
-        Some(Release::V0_2) => earlier::binary(FORMAT_3, Profile::Debug),
-        Some(Release::V0_3) => earlier::binary(RELEASE_0_3, Profile::Debug),
-        Some(Release::V0_4) => earlier::binary(RELEASE_0_4, Profile::Debug),
-        None => program(),
+    match shape.binary {
+        Binary::LastRelease => last_release::binary(),
+        Binary::Tested => program(),
     }
 }
 
@@ -226,14 +222,6 @@ impl Host {
                     .said(&["cannot apply topic", Topic::Audit.name()])?;
                 return Ok(held.map_or(Outcome::Applied, Outcome::Held));
             }
-            // Release 0.2.0 leaves this to the administrator.
-            Change::RemoveReplica if to.earlier == Some(Release::V0_2) => {
-                let forget = self.site.hand_over()?;
-                // That release could otherwise elect the replica while both stop, and then wait for it for ever.
-                self.site.kill_controller()?;
-                self.restart(to, attempt)?;
-                forget.iter().try_for_each(|line| self.site.command(line))?;
-            }
             Change::RemoveGroup => {
                 self.restart(to, attempt)?;
                 let named = self.site.said(&[&group_name(to.groups), "not served"])?;
@@ -333,11 +321,6 @@ impl Driver for Host {
             Event::PassWindow => site.compact(&[NO_GRACE, SHORTEST_WINDOW]),
             Event::Restart => self.restart(&shape, Attempt::First),
             Event::Squeeze => self.squeeze(),
-            // 0.2.0 can lose a consumer group's first offset in a crash, and the group then skips messages.
-            Event::Kill if shape.earlier == Some(Release::V0_2) => {
-                site.await_saved_offsets()?;
-                site.kill_masters()
-            }
             Event::Kill => site.kill_masters(),
             Event::Outage => {
                 site.lose_bucket(&self.root.bucket(shape.archive.context("no archive")?))

@@ -15,7 +15,6 @@ use anyhow::Context as _;
 use rmq_admin::{AdminClient, AdminOptions, ConfigMap};
 use rmq_net::{ClientOptions, ClientSecurity};
 use rmq_protocol::body::ArchiveStatus;
-use rmq_types::BrokerName;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -204,38 +203,6 @@ impl Site {
             anyhow::ensure!(route.len() == groups, "the route is {route:?}");
             Ok(route.into_iter().map(|(_, master, _)| master).collect())
         })
-    }
-
-    /// Makes each group's first member its master. Returns the commands that forget each group's last member.
-    pub(super) fn hand_over(&self) -> anyhow::Result<Vec<String>> {
-        let addresses: Vec<String> = self
-            .report
-            .controllers
-            .iter()
-            .map(|it| it.address.clone())
-            .collect();
-        let (controllers, mut lines) = (self.admin.controllers_at(&addresses), Vec::new());
-        for members in self.report.brokers.chunk_by(|a, b| a.group == b.group) {
-            let group = members[0].group.as_str();
-            let names = [BrokerName::parse(group)?];
-            lines.push(until_done(LIMIT, "the first member as master", || {
-                let mut groups = self.clients.runtime.block_on(controllers.groups(&names))?;
-                let decided = groups.remove(group).context("the group is unknown")?;
-                let id = |index: usize| {
-                    let mut in_sync = decided.in_sync_replicas.iter();
-                    let member = in_sync.find(|it| it.broker_address == members[index].address);
-                    member
-                        .map(|it| it.broker_id)
-                        .context("a member is not in sync")
-                };
-                let (first, last) = (id(0)?, id(members.len() - 1)?);
-                if decided.master_broker_id != Some(first) {
-                    self.command(&format!("switchover --group {group} --to {first}"))?;
-                }
-                Ok(format!("controller forget --group {group} --id {last}"))
-            })?);
-        }
-        Ok(lines)
     }
 
     /// Has every master upload now, and returns what each then reports.

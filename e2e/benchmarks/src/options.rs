@@ -30,16 +30,16 @@ pub(crate) struct Options {
     #[arg(short, long, value_enum, default_value = "table")]
     pub(crate) output: Output,
     /// The systems to compare, as far as a scenario can run them [default: its own]
-    #[arg(long, alias = "servers", value_enum, num_args = 0.., value_delimiter = ',')]
+    #[arg(long, value_enum, num_args = 0.., value_delimiter = ',')]
     systems: Option<Vec<System>>,
     /// The binary of the system `release` [default: E2E_LAST_RELEASE_BIN, or else a build of the last release]
     #[arg(long, value_name = "FILE")]
     release: Option<PathBuf>,
     /// Rounds, in each of which every system has one turn; ratios have an interval from 6 on [default: see --list]
-    #[arg(short = 'n', long, alias = "runs", value_parser = clap::value_parser!(u32).range(1..1000))]
+    #[arg(short = 'n', long, value_parser = clap::value_parser!(u32).range(1..1000))]
     pub(crate) rounds: Option<u32>,
     /// How long one turn is measured [default: see --list]
-    #[arg(short, long, short_alias = 's', alias = "seconds", value_parser = duration)]
+    #[arg(short, long, value_parser = duration)]
     pub(crate) duration: Option<Duration>,
     /// How long the load runs before that in each turn
     #[arg(long, default_value = "1s", value_parser = duration)]
@@ -60,10 +60,10 @@ pub(crate) struct Options {
     #[arg(long, default_value = "5ms", value_parser = duration)]
     pub(crate) linger: Duration,
     /// Size of a backlog [default: 2048 for backlog, 6144 for catch-up]
-    #[arg(long, alias = "mib", value_parser = clap::value_parser!(u64).range(16..=65_536))]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(16..=65_536))]
     pub(crate) backlog_mib: Option<u64>,
     /// How long the cluster of `laptop` is idle before its memory is read
-    #[arg(long, alias = "idle-seconds", default_value = "24s", value_parser = duration)]
+    #[arg(long, default_value = "24s", value_parser = duration)]
     pub(crate) rest: Duration,
     /// Divides the size of all groups of `large`, to try it out
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10))]
@@ -169,8 +169,7 @@ mod tests {
 
     #[test]
     fn the_method_names_what_changes_a_measurement_and_no_path() {
-        let line =
-            "bench group --results a/b.json --release c/d --systems ours -s 2 --mib 64 --set a=b";
+        let line = "bench group --results a/b.json --release c/d --systems ours -d 2 --backlog-mib 64 --set a=b";
         let matches = Options::command().get_matches_from(line.split(' '));
         assert_eq!(given(&matches), ["--backlog-mib=64", "--set=a=b"]);
     }

@@ -21,8 +21,8 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List or run tests of all suites, with the options and the output of `cargo test`
-    Test(libtest_mimic::Arguments),
+    /// Print the tests of the suites that know their names, as SUITE::NAME
+    List,
     /// Run one suite
     Run {
         /// Which one
@@ -57,9 +57,6 @@ enum Command {
     ///
     /// It fails if a message is dropped, or if a server's memory, descriptors, files or stored bytes keep growing.
     Long(suite::LongOptions),
-    /// The `compare` commands, which `cargo xtask bench` runs
-    #[command(external_subcommand)]
-    Compare(Vec<String>),
     /// Have a binary write a cluster's data, and store it for the suite `formats`
     Store(suite::StoreOptions),
     /// Used by the suites: ask the runner to restart the broker
@@ -78,9 +75,8 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     let result = match Cli::parse().command {
-        Command::Test(arguments) => suite::test(arguments),
+        Command::List => list(),
         Command::Restart { socket, how } => send_command(&socket, &how).map(|()| true),
-        Command::Compare(words) => forward(&words),
         Command::Campaign(options) => suite::run_campaign(&options),
         Command::Store(options) => suite::store_folder(&options).map(|()| true),
         Command::Lifecycle(options) => suite::run_lifecycle(&options),
@@ -113,27 +109,12 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the scenarios of the benchmark harness that a `compare` command stands for.
-fn forward(words: &[String]) -> anyhow::Result<bool> {
-    let (command, options) = words.split_first().context("no command")?;
-    let scenarios = match command.as_str() {
-        "compare" | "compare-java" => "full batches catch-up laptop secured",
-        "compare-failover" | "compare-gaps" => "waits",
-        "compare-cost" => "requests",
-        "compare-quotas" | "compare-lite" | "compare-archive" | "compare-retention" => {
-            let feature = command.trim_start_matches("compare-");
-            anyhow::bail!(
-                "the benchmarks have no scenario for `{command}`. `cargo xtask test {feature}::` tests the feature, \
-                 and `rocketmq bench compare --against ADDR` compares a broker that uses it with one that does not"
-            );
-        }
-        _ => anyhow::bail!("there is no command `{command}`; see --help"),
-    };
-    let mut cargo = std::process::Command::new("cargo");
-    cargo.current_dir(rmq_e2e::cluster::project_root());
-    cargo.args(["xtask", "bench"]).args(scenarios.split(' '));
-    cargo.args(options);
-    Ok(cargo.status().context("cannot start cargo")?.success())
+fn list() -> anyhow::Result<bool> {
+    let mut out = std::io::stdout().lock();
+    for name in suite::test_names()? {
+        writeln!(out, "{name}")?;
+    }
+    Ok(true)
 }
 
 fn show(results: &Results, report: Option<PathBuf>, log: &std::path::Path) -> anyhow::Result<bool> {

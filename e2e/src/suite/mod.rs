@@ -14,7 +14,6 @@ mod first_run;
 pub mod fixtures;
 mod formats;
 mod go;
-mod harness;
 mod junit;
 mod kill;
 mod laptop;
@@ -44,10 +43,9 @@ pub(crate) use failover::{Endurance, Said};
 pub use fixtures::last_release::last_release_binary;
 pub use fixtures::trio::Trio;
 pub use formats::{StoreOptions, store_folder};
-pub use harness::test;
 pub use lifecycle::{LifecycleOptions, run_lifecycle};
 pub use long::{LongOptions, run_long};
-pub use runner::{Suite, run};
+pub use runner::{Suite, run, test_names};
 pub(crate) use table::Chosen;
 
 use crate::variant;
@@ -115,7 +113,7 @@ impl Case {
     }
 
     /// Of a test that gave its figures, or failed.
-    fn of(name: &str, played: anyhow::Result<String>) -> Self {
+    pub(crate) fn of(name: &str, played: anyhow::Result<String>) -> Self {
         let (outcome, detail) = match played {
             Ok(figures) => (Outcome::Passed, figures),
             Err(error) if error.is::<NotHere>() => (Outcome::Skipped, error.to_string()),

@@ -17,15 +17,13 @@ type Play = fn(&Call<'_>) -> anyhow::Result<Vec<Case>>;
 /// A suite.
 #[derive(Clone, Copy, Debug)]
 pub struct Suite {
-    pub(super) name: &'static str,
+    name: &'static str,
     about: &'static str,
     play: Play,
     /// A suite has no list if it is a single test, or if another language's tool finds its tests.
     list: Option<List>,
     draw: Option<Draw>,
     takes_any_server: bool,
-    /// `rmq-e2e test` runs it only with `--ignored`.
-    pub(super) is_ignored: bool,
 }
 
 /// What a suite is asked to do.
@@ -58,6 +56,16 @@ impl clap::ValueEnum for Suite {
     fn to_possible_value(&self) -> Option<PossibleValue> {
         Some(PossibleValue::new(self.name).help(self.about))
     }
+}
+
+/// `SUITE::NAME` for each test of the suites that have a list.
+pub fn test_names() -> anyhow::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for suite in SUITES {
+        let tests = suite.tests()?.unwrap_or_default();
+        names.extend(tests.iter().map(|test| format!("{}::{test}", suite.name)));
+    }
+    Ok(names)
 }
 
 /// Runs a suite. Each of `only` is a test's name or a part of names, or else a pattern of the suite's own tool (Java
@@ -101,7 +109,6 @@ impl Suite {
             list: None,
             draw: None,
             takes_any_server: false,
-            is_ignored: false,
         }
     }
 
@@ -123,14 +130,7 @@ impl Suite {
         }
     }
 
-    pub(super) const fn ignored(self) -> Self {
-        Self {
-            is_ignored: true,
-            ..self
-        }
-    }
-
-    pub(super) fn tests(self) -> anyhow::Result<Option<Vec<String>>> {
+    fn tests(self) -> anyhow::Result<Option<Vec<String>>> {
         self.list.map(|list| list()).transpose()
     }
 
@@ -138,23 +138,7 @@ impl Suite {
         let Some(tests) = self.tests()? else {
             return Ok(Chosen(Vec::new()));
         };
-        if !self.name.starts_with("kubernetes") {
-            return choose(tests, only.iter().map(String::as_str));
-        }
-        // Pages of release 0.4.0 name this variable, and words that `|` separates.
-        let promises = std::env::var("E2E_PROMISES")
-            .unwrap_or_default()
-            .replace(',', "|");
-        let words = if only.is_empty() {
-            promises
-        } else {
-            only.join("|")
-        };
-        let words = words.split('|').map(str::trim);
-        choose(
-            tests,
-            words.filter(|word| !word.is_empty() && self.name != "kubernetes-tools"),
-        )
+        choose(tests, only.iter().map(String::as_str))
     }
 
     fn variant(self) -> Option<Variant> {
@@ -169,7 +153,7 @@ impl Suite {
         })
     }
 
-    pub(super) fn play(self, call: &Call<'_>) -> anyhow::Result<Vec<Case>> {
+    fn play(self, call: &Call<'_>) -> anyhow::Result<Vec<Case>> {
         anyhow::ensure!(
             self.takes_any_server || call.against == Against::Ours,
             "this suite tests only our servers"
@@ -205,7 +189,7 @@ fn choose<'a>(tests: Vec<String>, words: impl Iterator<Item = &'a str>) -> anyho
         }
         anyhow::ensure!(
             !meant.is_empty(),
-            "no test has `{word}` in its name: see `rmq-e2e test --list`"
+            "no test has `{word}` in its name: see `rmq-e2e list`"
         );
         chosen.extend(meant.into_iter().cloned());
     }

@@ -103,10 +103,10 @@ pub(super) const SUITES: &[Suite] = &[
         .lists(|| Ok(names(stalls::TESTS))).draws(OfName),
     Suite::new("large", "A large, old group through its life. It needs a release build",
         |it| large::life::run(it.chosen))
-        .lists(|| Ok(names(large::life::PASSES))).ignored(),
+        .lists(|| Ok(names(large::life::PASSES))),
     Suite::new("long", "The production example for twenty minutes, and a planted leak that must fail such a run",
         |it| Ok(it.chosen.in_turn(long::TESTS, |(_, play)| play())))
-        .lists(|| Ok(names(long::TESTS))).ignored(),
+        .lists(|| Ok(names(long::TESTS))),
     Suite::new("formats", "Stopped clusters and archives of every format, opened from stored folders",
         |it| formats::run(it.chosen))
         .lists(formats::tests).draws(OfName),
@@ -163,13 +163,16 @@ pub(super) const SUITES: &[Suite] = &[
         .lists(|| Ok(kubernetes::release::tests())).any_server(),
     Suite::new("arm64", "The binary of the arm64 image under emulation, with the official Java clients",
         |it| arm64::run(it.chosen))
-        .lists(|| Ok(names(arm64::TESTS))).ignored(),
+        .lists(|| Ok(names(arm64::TESTS))),
     Suite::new("kubernetes", "Image, charts and operator on a real Kubernetes",
         |it| kubernetes::run(Set::Usual, it.chosen))
         .lists(|| Ok(kubernetes::tests(Set::Usual))).any_server(),
+    Suite::new("kubernetes-fixture", "A run on Kubernetes that is interrupted, killed or cannot start leaves nothing",
+        |it| kubernetes::interruptions::run(it.chosen))
+        .lists(|| Ok(kubernetes::interruptions::tests())).any_server(),
     Suite::new("kubernetes-soak", "What must hold on Kubernetes for up to half an hour",
         |it| kubernetes::run(Set::Soaks, it.chosen))
-        .lists(|| Ok(kubernetes::tests(Set::Soaks))).any_server().ignored(),
+        .lists(|| Ok(kubernetes::tests(Set::Soaks))).any_server(),
     Suite::new("kubernetes-tools", "No test: makes helm and the node image for `kubernetes`, and must end before that begins",
         |_| kubernetes::prepare())
         .lists(NO_TESTS).any_server(),

@@ -30,10 +30,9 @@
 //! Before its first head, a master looks for history of its log under other lines, incarnations and URLs
 //! (`archive/takeover.rs`), which it then serves and copies like the source of a restore.
 //!
-//! Each step of the upload is followed by one of the compactor, under its own rate limit (`archive/compaction.rs`). Its
-//! first step changes the head's format, so it waits until every member has reported the capability. A shortened or
-//! lost retention reaches it only after the recovery window and the grace period. The source of a restore stays in the
-//! table until a published head needs it no more, so any master can finish the copy.
+//! Each step of the upload is followed by one of the compactor, under its own rate limit (`archive/compaction.rs`). A
+//! shortened or lost retention reaches it only after the recovery window and the grace period. The source of a restore
+//! stays in the table until a published head needs it no more, so any master can finish the copy.
 //!
 //! A seal is part of the same table. It closes the role's gate and the store, except for the broker's own bookkeeping.
 //! The head is marked once the whole in-sync set has the seal and the end is uploaded, and the mark is cleared before

@@ -78,6 +78,8 @@ pub(crate) use requests::{
 pub(crate) use safety::{recovery, restart_safety};
 pub(crate) use start::{Running, await_successor, listen, open, start};
 pub(crate) use status::standing;
+#[cfg(test)]
+pub(crate) use to_replica::serve_plain;
 pub(crate) use vouch::vouch;
 
 /// A broker of the group whose computer acknowledges nothing for so long is dialled anew.

@@ -88,11 +88,7 @@ struct Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        let id = self.id;
-        self.replication.replica_unlinked(id);
-        self.replication.grown().leave(id);
-        // A spare replica is needed now.
-        self.replication.grown().ring();
+        self.report_end();
     }
 }
 
@@ -172,6 +168,8 @@ async fn serve(
         }
         Err(end) => Err(end),
     };
+    // Sends wait for the replica until the master knows, so this comes before any rest.
+    link.report_end();
     match ended {
         Ok(()) => {}
         Err(End::Closed | End::NotMaster | End::Refused(LinkRefused::OldEpoch(_))) => {
@@ -199,7 +197,26 @@ async fn serve(
     }
 }
 
+/// Serves a plain connection as if the port had accepted it.
+#[cfg(test)]
+pub(crate) async fn serve_plain(shared: Arc<Shared>, stream: tokio::net::TcpStream, id: LinkId) {
+    let replication = Arc::clone(shared.role.member().unwrap());
+    let accepted = Accepted {
+        peer: stream.peer_addr().unwrap(),
+        transport: Transport::Plain(stream),
+    };
+    serve(shared, replication, accepted, id).await;
+}
+
 impl Link {
+    /// Tells the master that this link carries nothing any more. A second call changes nothing.
+    fn report_end(&self) {
+        self.replication.replica_unlinked(self.id);
+        self.replication.grown().leave(self.id);
+        // A spare replica is needed now.
+        self.replication.grown().ring();
+    }
+
     /// Hears who calls, and answers with the epochs of the log.
     async fn greet(&mut self, from: IpAddr) -> Result<BrokerId, End> {
         let hearing = timeout(GREETING_MAX, self.hear());

@@ -173,7 +173,6 @@ macro_rules! read_rows { ($reader:ident) => { $reader! {
     header::MARK_RESENT => Slow(shared, admin::history::mark_resent), Tables, CONSUME_DIRECTLY, Local, Nowhere, [Log], [];
     header::MARK_DISMISSED => Slow(shared, admin::history::mark_dismissed), Tables, CONSUME_DIRECTLY, Local, Nowhere, [Log], [];
     code::GET_BROKER_CONSUME_STATS => Slow(admin::progress::of_all_groups), Any, CLUSTER_GET, Local, Nowhere, [], [];
-    header::GET_ACTIVITY => Slow(admin::activity::summary), Any, CLUSTER_GET, Local, Nowhere, [], [Response];
     header::GET_SUMMARY => Slow(admin::summary::of_visible), Any, ANY_USER, Local, Nowhere, [], [Response];
     header::GET_VISIBLE_NAMES => Slow(shared, admin::activity::visible_names), Any, ANY_USER, Local, Nowhere, [], [Response];
     code::QUERY_CONSUME_TIME_SPAN => Slow(admin::progress::time_span), Any, GROUP_GET, Local, Nowhere, [], [Response];

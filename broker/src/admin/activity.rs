@@ -1,4 +1,4 @@
-//! A summary of all topics and groups, and the names that a user may see.
+//! The figures of a topic or group in a summary, and the names that a user may see.
 //!
 //! **Invariant:** the figures are those of codes 202, 208 and 303 added up, so a list and a detail
 //! page agree. No lock is held for longer than one topic or group takes.
@@ -7,14 +7,11 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use rmq_auth::{Actions, Resource};
 use rmq_protocol::body::{
-    Activity, GroupActivity, MessageModel, Rates, SubscriptionGroupConfig, TopicActivity,
-    TopicBacklog, TopicConfig, VisibleNames,
+    GroupActivity, MessageModel, Rates, SubscriptionGroupConfig, TopicActivity, TopicBacklog,
+    TopicConfig, VisibleNames,
 };
 
-use super::{
-    page::{Pager, rows_for},
-    progress, stuck,
-};
+use super::{page::Pager, progress, stuck};
 use crate::{
     features::Features,
     lite,
@@ -30,23 +27,6 @@ const SIZE_SAMPLE: i64 = 64;
 pub(super) enum Ages {
     Read,
     Skipped,
-}
-
-/// `GET_ACTIVITY`.
-pub(crate) fn summary(features: &Arc<Features>, call: &Call<'_>) -> Answer {
-    let shared = &features.shared;
-    let mut pager = Pager::of(call)?;
-    let mut activity = Activity::default();
-    pager.each(shared.tables.topics(), |config| {
-        activity.topics.push(topic(shared, config));
-        rows_for(config.read_queue_nums)
-    });
-    progress::each_group(shared, &mut pager, |config, topics| {
-        activity
-            .groups
-            .push(group(features, config, topics, Ages::Read));
-    });
-    Ok(pager.finish().with_body(activity.to_json()))
 }
 
 pub(super) fn topic(shared: &Shared, config: &TopicConfig) -> TopicActivity {

@@ -44,7 +44,7 @@ fn needs_pops(request: i32) -> bool {
             | code::GET_CONSUME_STATS
             | code::GET_BROKER_CONSUME_STATS
             | code::QUERY_CONSUME_TIME_SPAN
-            | header::GET_ACTIVITY
+            | header::GET_SUMMARY
             | header::GET_HOLDINGS
             | header::GET_DELIVERY
     )

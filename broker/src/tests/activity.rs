@@ -1,21 +1,15 @@
 //! The summary of all topics and groups.
 
-use rmq_protocol::{
-    body::{Activity, GroupActivity},
-    header::GET_ACTIVITY,
-};
+use rmq_protocol::body::GroupActivity;
 
 use super::{
     TestBroker, ok,
     pop_client::{ASK, Ask, TOPIC},
+    summary::figures,
 };
 
-async fn activity(broker: &TestBroker) -> Activity {
-    Activity::from_json(&ok(broker.ask(GET_ACTIVITY).await).body).unwrap()
-}
-
 async fn group(broker: &TestBroker) -> GroupActivity {
-    activity(broker)
+    figures(broker)
         .await
         .groups
         .into_iter()
@@ -27,7 +21,7 @@ async fn group(broker: &TestBroker) -> GroupActivity {
 async fn the_summary_counts_stored_messages_clients_and_the_lag_of_a_pull_group() {
     let broker = TestBroker::with_backlog().await;
     broker.beat("me", "G", &["T"]).await;
-    let topics = activity(&broker).await.topics;
+    let topics = figures(&broker).await.topics;
     let topic = topics.iter().find(|topic| topic.name == "T").unwrap();
     assert_eq!((topic.queues, topic.messages), (2, Some(3)));
     let group = group(&broker).await;

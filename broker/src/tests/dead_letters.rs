@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use rmq_protocol::{
-    body::{Activity, LetterCounts, LetterRange, MarkDismissed},
-    header::{GET_ACTIVITY, MARK_DISMISSED, MARK_RESENT},
+    body::{LetterCounts, LetterRange, MarkDismissed},
+    header::{MARK_DISMISSED, MARK_RESENT},
     remoting::{Command, response_code},
 };
 
@@ -41,7 +41,7 @@ impl TestBroker {
 
     /// The open, resent and dismissed letters of `G`.
     pub(super) async fn letters(&self) -> [i64; 3] {
-        let activity = Activity::from_json(&ok(self.ask(GET_ACTIVITY).await).body).unwrap();
+        let activity = super::summary::figures(self).await;
         let group = activity.groups.into_iter().find(|it| it.name == "G");
         let LetterCounts {
             dismissed,

@@ -6,7 +6,7 @@ use rmq_protocol::{
         SubscriptionGroupWrapper, TopicConfigWrapper,
     },
     header::{
-        FIRST_PAGE, GET_ACTIVITY, GET_HOLDINGS, GET_RETENTION, NAMES_FIELD, NEXT_PAGE_FIELD,
+        FIRST_PAGE, GET_HOLDINGS, GET_RETENTION, GET_SUMMARY, NAMES_FIELD, NEXT_PAGE_FIELD,
         PAGE_FIELD, TABLE_VERSION_FIELD,
     },
     remoting::{Command, request_code as code, response_code},
@@ -126,14 +126,17 @@ async fn the_pages_of_every_listing_are_short_and_add_up_to_the_whole() {
         (code::GET_ALL_SUBSCRIPTIONGROUP_CONFIG, groups),
         (code::GET_BROKER_CONSUME_STATS, lags),
         (code::GET_CONSUME_STATS, progress),
-        (GET_ACTIVITY, activity),
+        (GET_SUMMARY, activity),
         (GET_HOLDINGS, holdings),
         (GET_RETENTION, retentions),
     ];
     for (code, rows) in listings {
         let request = Command::request(code)
             .with_ext("consumerGroup", "G")
-            .with_ext("isOrder", "false");
+            .with_ext("isOrder", "false")
+            .with_ext("topics", "true")
+            .with_ext("groups", "true")
+            .with_ext("facts", "false");
         let whole = rows(&ok(broker.call(request.clone()).await).body);
         let pages = broker.pages(&request).await;
         let pages: Vec<_> = pages.iter().map(|it| rows(&it.body)).collect();

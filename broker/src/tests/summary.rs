@@ -20,6 +20,11 @@ pub(super) async fn summary(broker: &TestBroker, request: Command) -> Activity {
     Activity::from_json(&ok(broker.call(request).await).body).unwrap()
 }
 
+/// The figures of all topics and groups, with the ages of their backlogs.
+pub(super) async fn figures(broker: &TestBroker) -> Activity {
+    summary(broker, request("topics groups").with_ext("ages", "true")).await
+}
+
 pub(super) fn topics(summary: &Activity) -> Vec<&str> {
     summary.topics.iter().map(|it| it.name.as_str()).collect()
 }

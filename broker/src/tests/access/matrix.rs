@@ -84,7 +84,7 @@ const CASES: &[Case] = &[
         code::GET_COLD_DATA_FLOW_CTR_INFO,
         code::VIEW_BROKER_STATS_DATA, code::GET_PRODUCER_CONNECTION_LIST, code::GET_ALL_PRODUCER_INFO,
         code::GET_BROKER_CONSUME_STATS, code::GET_ALL_CONSUMER_OFFSET, code::GET_ALL_DELAY_OFFSET,
-        code::GET_ALL_MESSAGE_REQUEST_MODE, header::GET_ACTIVITY, header::LIST_TIMERS, header::LIST_TRANSACTIONS,
+        code::GET_ALL_MESSAGE_REQUEST_MODE, header::LIST_TIMERS, header::LIST_TRANSACTIONS,
         code::AUTH_GET_USER, code::AUTH_LIST_USER, code::AUTH_GET_ACL, code::AUTH_LIST_ACL, header::GET_ARCHIVE_STATUS,
         header::GET_MIGRATION_STATUS],
         &["Cluster:c=Get"], ""),

@@ -12,7 +12,7 @@ use super::{
     super::{
         TestBroker, ok,
         pop_client::{ASK, Ask, GROUP, Message, TOPIC},
-        refused,
+        refused, summary,
     },
     Group,
     forwarding::fence,
@@ -113,12 +113,14 @@ async fn a_new_master_takes_sends_before_its_pops_are_recovered_and_holds_pops_a
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_pop_is_refused_by_name_if_the_recovery_outlasts_the_hold() {
+async fn a_pop_and_a_summary_are_refused_by_name_if_the_recovery_outlasts_the_hold() {
     let (group, _) = recovering().await;
     let master = &group.brokers[1];
     let change = master.ask_body(code::UPDATE_BROKER_CONFIG, "forwardHoldMillis=1");
     ok(change.await);
     let response = master.pop(&ASK).await.command;
+    refused(&response, response_code::SYSTEM_BUSY, "still restoring");
+    let response = master.call(summary::request("groups")).await;
     refused(&response, response_code::SYSTEM_BUSY, "still restoring");
 }
 

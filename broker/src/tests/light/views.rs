@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rmq_protocol::{
-    body::{Activity, ConsumeStats, ConsumeStatsList, DeliveryStage, Holdings, QueueDelivery},
-    header::{GET_ACTIVITY, GET_DELIVERY, GET_HOLDINGS},
+    body::{ConsumeStats, ConsumeStatsList, DeliveryStage, Holdings, QueueDelivery},
+    header::{GET_DELIVERY, GET_HOLDINGS},
     remoting::request_code as code,
 };
 use rmq_testing::eventually;
@@ -60,7 +60,7 @@ async fn the_lag_in_any_number_of_light_queues_is_one_row_and_one_series() {
     let all = broker.ask_with(code::GET_BROKER_CONSUME_STATS, &[("isOrder", "false")]);
     let all = ConsumeStatsList::from_json(&ok(all.await).body).unwrap();
     assert_eq!(all.total_diff, 400);
-    let activity = Activity::from_json(&ok(broker.ask(GET_ACTIVITY).await).body).unwrap();
+    let activity = crate::tests::summary::figures(&broker).await;
     let group = activity.groups.iter().find(|it| it.name == "G").unwrap();
     assert_eq!(group.topics[0].ready, 400);
     assert!(group.topics[0].oldest_millis >= Some(60_000));

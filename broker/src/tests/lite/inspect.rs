@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use rmq_protocol::{
-    body::{
-        Activity, BrokerLiteInfo, ConsumeStats, LiteClientInfo, LiteGroupInfo, LiteLag,
-        LiteTopicInfo, ParentTopicInfo,
-    },
-    header::GET_ACTIVITY,
+use rmq_protocol::body::{
+    BrokerLiteInfo, ConsumeStats, LiteClientInfo, LiteGroupInfo, LiteLag, LiteTopicInfo,
+    ParentTopicInfo,
 };
 
 use super::*;
@@ -33,7 +30,7 @@ async fn the_lag_of_a_lite_group_shows_where_that_of_other_groups_does() {
     let rows = stats.offset_table.values();
     let rows: Vec<_> = rows.map(|it| it.ready_and_in_flight(0)).collect();
     assert_eq!(rows, [(3, 1)]);
-    let activity = Activity::from_json(&ok(broker.ask(GET_ACTIVITY).await).body).unwrap();
+    let activity = crate::tests::summary::figures(&broker).await;
     let group = activity.groups.iter().find(|it| it.name == "L").unwrap();
     let backlog = &group.topics[0];
     assert_eq!((backlog.ready, backlog.in_flight), (3, 1));

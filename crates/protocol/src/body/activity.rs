@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{GroupFacts, LetterCounts, Rates, TopicConfig, json_body};
 
-/// Response to `GET_ACTIVITY` and `GET_SUMMARY`.
+/// Response to `GET_SUMMARY`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Activity {

@@ -4,8 +4,6 @@ use std::borrow::Cow;
 
 use super::field::headers;
 
-/// Administrator to broker: a summary of all topics and groups. Java brokers do not support it.
-pub const GET_ACTIVITY: i32 = 10_960;
 /// Any user to broker: which topics and groups that user may see. Java brokers do not support it.
 pub const GET_VISIBLE_NAMES: i32 = 10_961;
 /// Any user to broker: figures and facts of the topics and groups that the user may see. Java brokers do not support it.

@@ -513,6 +513,5 @@ rows:
   GET_GROUP_HISTORY: {valid: {given: [UPDATE_CONSUMER_OFFSET], header: {consumerGroup: $group}}}
   MARK_RESENT: {valid: {given: [CONSUMER_SEND_MSG_BACK], header: {consumerGroup: $group, queueId: 0, offset: 0}}}
   MARK_DISMISSED: {valid: {given: [CONSUMER_SEND_MSG_BACK], header: {consumerGroup: $group}, body: {letters: []}}}
-  GET_ACTIVITY: {valid: {}}
   GET_SUMMARY: {valid: {given: [SEND_MESSAGE], header: {topics: true, groups: false, facts: false, topic: $topic}}}
   GET_VISIBLE_NAMES: {valid: {}}

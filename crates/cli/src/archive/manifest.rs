@@ -10,10 +10,10 @@ use rmq_archive::{Incarnation, RestorePlan, format_time};
 use rmq_broker::restore::RestoreError;
 use rmq_bucket::{BucketSettings, Location};
 use rmq_operator_api::{
-    API_VERSION, AccessControl, RestoreFromSpec, RocketMQCluster, parse_manifest, validate,
-    write_manifest,
+    API_VERSION, AccessControl, OLDEST_VERSION, RestoreFromSpec, RocketMQCluster, parse_manifest,
+    too_old_problem, validate, write_manifest,
 };
-use rmq_types::{Clock as _, SystemClock};
+use rmq_types::{Clock as _, SystemClock, build::VERSION};
 use serde_json::{Value, json};
 
 use super::{
@@ -102,6 +102,7 @@ async fn build(
         minimal(&found.name, incarnation)?
     };
     notes.extend(fit_groups(&mut cluster, &groups_at(incarnation, time)));
+    notes.extend(raise_version(&mut cluster));
     let connection = connection(&source.settings, &cluster);
     if source.settings.ca_file.is_some() && connection.ca_bundle.is_none() {
         notes.push("name the CA of --ca-file in spec.restoreFrom.caBundle".to_owned());
@@ -140,6 +141,20 @@ fn fit_groups(cluster: &mut RocketMQCluster, names: &BTreeSet<String>) -> Option
     (last != count).then(|| {
         format!("spec.brokers.groups is {count}, as at that moment; the cluster's last manifest has {last}")
     })
+}
+
+/// Gives this version to a manifest whose own is too old for the operator, and says so.
+fn raise_version(cluster: &mut RocketMQCluster) -> Option<String> {
+    too_old_problem(&cluster.spec)?;
+    VERSION.clone_into(&mut cluster.spec.version);
+    if let Some(image) = &mut cluster.spec.image {
+        image.tag = None;
+        image.digest = None;
+    }
+    Some(format!(
+        "spec.version is {VERSION}, and the image has no tag or digest: the cluster's last manifest names a \
+         version below {OLDEST_VERSION}, which the operator does not run"
+    ))
 }
 
 /// Plans the restore of every group, and returns what the user should know about it.
@@ -217,7 +232,7 @@ fn minimal(name: &str, incarnation: &Incarnation) -> anyhow::Result<RocketMQClus
         "kind": "RocketMQCluster",
         "metadata": {"name": "restored"},
         "spec": {
-            "version": env!("CARGO_PKG_VERSION"),
+            "version": VERSION,
             "clusterName": name,
             "brokers": {
                 "groups": groups.len(),
@@ -320,6 +335,22 @@ spec:
     credentialsSecret: keys
     caBundle: {secret: minio-ca}
 "#;
+
+    #[test]
+    fn a_version_or_tag_that_the_operator_would_refuse_is_raised_and_a_newer_one_stays() {
+        let old_tag = STORED
+            .replace("0.2.0", "0.5.0")
+            .replace("image: {", "image: {tag: v0.4.0, ");
+        for stored in [STORED, &old_tag] {
+            let mut cluster = parse_manifest(stored).unwrap();
+            assert!(raise_version(&mut cluster).unwrap().contains("below 0.5.0"));
+            assert_eq!(cluster.spec.image_reference("mq"), format!("mq:{VERSION}"));
+            assert_eq!(cluster.spec.image.unwrap().pull_secrets, ["registry"]);
+        }
+        let mut cluster = parse_manifest(&STORED.replace("0.2.0", "0.5.0")).unwrap();
+        assert_eq!(raise_version(&mut cluster), None);
+        assert_eq!(cluster.spec.version, "0.5.0");
+    }
 
     #[test]
     fn the_connection_of_the_source_is_kept_only_for_its_own_bucket() {

@@ -58,7 +58,7 @@ pub(super) const CATALOGUE: &[Row] = &[
         "async flush: every acknowledged message",
     ]),
 
-    Row::new("rust-thorough", Full, "rust", Rust).with(&[("RMQ_THOROUGH", "1")]).repeat(),
+    Row::new("rust-thorough", Full, "rust", Rust).needs(&[Openssl]).with(&[("RMQ_THOROUGH", "1")]).repeat(),
     Row::new("benchmark-harness", Full, "rust", CargoTest("--package=rmq-benchmarks --features=rmq-benchmarks/harness"))
         .sources("e2e/benchmarks"),
     Row::ahead_of("rust-grpc", "build-rust-client", Cargo(

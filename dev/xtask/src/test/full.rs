@@ -164,15 +164,27 @@ fn summary(statuses: &[Status]) -> String {
         let names = too_long.join(" ");
         lines.push(format!("over {limit}, and to be split: {names}"));
     }
+    let with_skips = names(|status| {
+        let pass = status.last_pass.as_ref();
+        !status.owed && pass.is_some_and(|pass| pass.skipped > 0)
+    });
+    if !with_skips.is_empty() {
+        lines.push(format!(
+            "tests skipped themselves in: {}\nrun those with `--slice NAME` on a host that has what they need",
+            with_skips.join(" ")
+        ));
+    }
     let owed = names(|status| status.owed);
-    lines.push(if owed.is_empty() {
-        "nothing is owed: every slice has passed on the files of this checkout".to_owned()
-    } else {
-        format!(
+    if !owed.is_empty() {
+        lines.push(format!(
             "still owed: {}\n`cargo xtask test --depth full` runs those, and `--slice NAME` runs one",
             owed.join(" ")
-        )
-    });
+        ));
+    } else if with_skips.is_empty() {
+        lines.push(
+            "nothing is owed: every test has passed on the files of this checkout".to_owned(),
+        );
+    }
     lines.join("\n")
 }
 
@@ -224,6 +236,11 @@ mod tests {
         assert_eq!(checkout.passes.last("manual").unwrap().unwrap().skipped, 1);
         checkout.commit();
         assert_eq!(run_owed(&checkout, |_| Ok(outcome(1, 0, 0))).len(), 3);
+        let table = shown(&checkout);
+        assert!(table.contains("tests skipped themselves in: manual\n"));
+        assert!(!table.contains("nothing is owed"));
+        let manual = slices::named("manual").unwrap();
+        run(&manual, &checkout.passes, &[], |_| Ok(outcome(8, 0, 0))).unwrap();
         assert!(shown(&checkout).contains("nothing is owed"));
     }
 

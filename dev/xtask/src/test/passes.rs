@@ -16,13 +16,12 @@ const OTHER_FILES: &str = ":(exclude)dev/passes";
 /// The variables of the tests begin with one of these.
 const PREFIXES: [&str; 6] = ["E2E_", "RMQ_", "SIM_", "PROPTEST_", "NEXTEST_", "ROCKETMQ_"];
 /// Those of them that change neither what is tested nor how much.
-const HARMLESS: [&str; 6] = [
+const HARMLESS: [&str; 5] = [
     "E2E_CHROMIUM",
     "E2E_HELM",
     "E2E_KUBERNETES",
     "E2E_LANES",
     "E2E_LAST_RELEASE_BIN",
-    "E2E_PATIENCE",
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -174,7 +173,8 @@ pub(super) mod tests {
     fn no_commit_describes_a_run_with_changed_files_or_with_another_binary() {
         let checkout = Checkout::new();
         let tested = |variable: &str| checkout.passes.tested_commit([variable.to_owned()]);
-        assert!(tested("E2E_PATIENCE").is_ok());
+        assert!(tested("E2E_LANES").is_ok());
+        assert!(tested("E2E_PATIENCE").is_err());
         let error = tested("ROCKETMQ_BIN").unwrap_err().to_string();
         assert!(error.contains("ROCKETMQ_BIN"), "{error}");
         checkout.write("code.rs", "two");

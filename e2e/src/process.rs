@@ -146,14 +146,14 @@ impl Process {
 
     /// Ends the process and waits until it is gone.
     pub fn end(&mut self, how: End) -> anyhow::Result<()> {
-        if self.child.try_wait()?.is_some() {
+        if self.status()?.is_some() {
             return Ok(());
         }
         if how == End::Orderly {
             let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw);
             kill_process(pid.context("a pid that is no pid")?, Signal::TERM)?;
             let ended = crate::until(ORDERLY, "the end of a process", || {
-                Ok(self.child.try_wait()?.is_some())
+                Ok(self.status()?.is_some())
             });
             if ended.is_ok() {
                 return Ok(());

@@ -4,22 +4,12 @@
 //! go to one file. A debug build writes its own panics and violations there, `up` writes the crashes of its roles, and
 //! the runner writes those of its own children.
 
-use rustix::process::Signal;
+use rmq_types::is_crash_signal;
 use std::fs::File;
 use std::io::Write as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
-
-/// The signals by which a process ends through its own fault. No test sends them.
-const FAULTS: [Signal; 6] = [
-    Signal::ABORT,
-    Signal::BUS,
-    Signal::FPE,
-    Signal::ILL,
-    Signal::SEGV,
-    Signal::TRAP,
-];
 
 fn file() -> PathBuf {
     std::env::temp_dir().join(format!("rmq-e2e-{}-violations.log", std::process::id()))
@@ -27,14 +17,12 @@ fn file() -> PathBuf {
 
 /// Has the process, and the roles that it starts, write to the file of this run.
 pub(crate) fn collect_from(command: &mut Command) {
-    command.env("ROCKETMQ_TEST_LOCK_VIOLATIONS", file());
     command.env("ROCKETMQ_TEST_CRASHES", file());
 }
 
 /// Whether a process has ended through its own fault.
 pub(crate) fn is_crash(status: ExitStatus) -> bool {
-    let signal = status.signal().and_then(Signal::from_named_raw);
-    signal.is_some_and(|signal| FAULTS.contains(&signal))
+    status.signal().is_some_and(is_crash_signal)
 }
 
 /// Makes this run fail.
@@ -75,6 +63,8 @@ mod tests {
     #[test]
     fn a_child_that_aborts_fails_the_run_and_one_that_is_killed_does_not() {
         verdict_after("KILL").unwrap();
+        verdict_after("QUIT").unwrap();
+        verdict_after("BUS").unwrap_err();
         let error = verdict_after("ABRT").unwrap_err().to_string();
         assert!(error.contains("the server ended with signal: 6"), "{error}");
     }

@@ -228,7 +228,7 @@ fn report(rule: Rule, places: (Place, Place), text: fmt::Arguments<'_>) {
             "thread '{name}' broke a rule for locks: {text}; see crates/locks/src/rank.rs\n{trace}\n"
         );
         let _ = std::io::stderr().write_all(message.as_bytes());
-        if let Some(mut file) = file_named_by("ROCKETMQ_TEST_LOCK_VIOLATIONS") {
+        if let Some(mut file) = file_named_by("ROCKETMQ_TEST_CRASHES") {
             let _ = file.write_all(message.as_bytes());
         }
         std::process::abort();

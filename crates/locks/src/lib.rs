@@ -7,7 +7,7 @@
 //! 3. Code inside [`without_disk`] neither accesses the disk nor waits for a lock of such a rank.
 //!
 //! A violation prints both places and aborts the process, because a background thread or a task would swallow a panic.
-//! The report is also appended to the file that `ROCKETMQ_TEST_LOCK_VIOLATIONS` names, for tests that restart processes.
+//! The report is also appended to the file that `ROCKETMQ_TEST_CRASHES` names, for tests that restart processes.
 //!
 //! If `ROCKETMQ_TEST_LOCK_SURVEY` names a file, nothing aborts. Every violation and every nesting of locks is appended to
 //! that file instead, so that one run of the tests shows which rank a new lock needs.

@@ -40,7 +40,7 @@ fn in_child(work: fn(&Locks), prepare: impl FnOnce(&mut Command)) -> Option<Outp
 fn assert_aborts(expected: &str, work: fn(&Locks)) {
     let file = tempfile::NamedTempFile::new().unwrap();
     let prepare = |command: &mut Command| {
-        command.env("ROCKETMQ_TEST_LOCK_VIOLATIONS", file.path());
+        command.env("ROCKETMQ_TEST_CRASHES", file.path());
     };
     if let Some(output) = in_child(work, prepare) {
         assert!(std::fs::read_to_string(&file).unwrap().contains(expected));

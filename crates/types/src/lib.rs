@@ -7,6 +7,7 @@
 
 pub mod agreed;
 pub mod build;
+mod crash;
 mod epoch;
 mod hash;
 pub mod health;
@@ -22,6 +23,7 @@ mod time;
 pub mod units;
 
 pub use agreed::{AgreedClock, AgreedTime};
+pub use crash::is_crash_signal;
 pub use epoch::{MasterEpoch, Moment, SyncStateSetEpoch};
 pub use hash::{crc32_masked, java_hash, java_hash_behind};
 pub use ids::{BrokerId, CommitLogOffset, MASTER_ID, QueueId, QueueOffset};

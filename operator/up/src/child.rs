@@ -9,6 +9,7 @@ use super::folder::{self, ClaimError};
 use super::plan::{Others, ProcessPlan};
 use super::ready_line::ReadyLine;
 use rmq_operator::spec::ha_keys::EXPECTED_MEMBERS_VARIABLE;
+use rmq_types::is_crash_signal;
 use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
@@ -20,9 +21,6 @@ pub const MANAGED_BY_VARIABLE: &str = "ROCKETMQ_MANAGED_BY";
 
 /// How the account of an end by a signal begins.
 pub(crate) const KILLED: &str = "was killed";
-
-/// SIGHUP, SIGINT, SIGKILL and SIGTERM. Any other signal that ends a process is its own fault, as an abort is.
-const SENT_SIGNALS: [i32; 4] = [1, 2, 9, 15];
 
 /// Why a process could not be started.
 #[derive(Debug, thiserror::Error)]
@@ -99,10 +97,7 @@ impl Child {
     /// Waits for the child's end.
     pub(crate) async fn ended(&mut self) -> std::io::Result<ExitStatus> {
         let status = self.process.wait().await?;
-        if status
-            .signal()
-            .is_some_and(|signal| !SENT_SIGNALS.contains(&signal))
-        {
+        if status.signal().is_some_and(is_crash_signal) {
             let words = folder::last_words(&self.log, self.log_from).unwrap_or_default();
             let log = self.log.display();
             record_crash(format_args!(

@@ -122,6 +122,23 @@ impl Crashes {
         Ok(crashes)
     }
 
+    /// The logs of all containers that ran in the namespaces that this thread has created, deleted ones too.
+    pub(super) fn logs_of_thread(&self) -> anyhow::Result<String> {
+        let thread = std::thread::current().id();
+        let creators = self.ledger().creators.clone();
+        let namespaces = creators.iter().filter(|(_, creator)| **creator == thread);
+        let script = r#"tail -v -n 2000 "$0"_*/*/*.log 2>/dev/null || true"#;
+        let mut text = String::new();
+        for (namespace, _) in namespaces {
+            let prefix = format!("{LOGS}/{namespace}");
+            for node in &self.nodes {
+                text += &docker(&["exec", node, "sh", "-c", script, &prefix])?;
+                text.push('\n');
+            }
+        }
+        Ok(text)
+    }
+
     fn list(&self) -> anyhow::Result<Vec<Crash>> {
         let mut crashes = Vec::new();
         for node in &self.nodes {

@@ -7,31 +7,38 @@ use super::NotHere;
 use super::cluster::KubeCluster;
 use super::command::output;
 use super::program::Files;
+use crate::suite::fixtures::last_release;
 use anyhow::Context as _;
 use rmq_types::build::VERSION;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The version under which the tested binary stands in for the last release. The operator manages none below it.
-const STAND_IN: &str = "0.5.0";
+/// The version under which the tested binary stands in for an earlier one. No release has it, and the operator
+/// manages it.
+const STAND_IN: &str = "0.5.99";
 
-/// Puts the image into the nodes and returns its version. It comes from `E2E_EARLIER_IMAGE_ARCHIVE`, or holds the
-/// binary `E2E_LAST_RELEASE_BIN`, or else the tested one.
+/// Gives the tested image an earlier version too, and returns that. It takes no build.
+pub(super) fn stand_in(kube: &KubeCluster) -> anyhow::Result<String> {
+    anyhow::ensure!(!kube.nodes().is_empty(), NotHere("the nodes are not ours"));
+    kube.tag_image(STAND_IN)?;
+    Ok(STAND_IN.to_owned())
+}
+
+/// Puts the image of the last release into the nodes, and returns its version. `E2E_EARLIER_IMAGE_ARCHIVE` names a
+/// ready one.
 pub(super) fn load(kube: &KubeCluster) -> anyhow::Result<String> {
     anyhow::ensure!(!kube.nodes().is_empty(), NotHere("the nodes are not ours"));
-    let given = |variable: &str| std::env::var_os(variable).map(PathBuf::from);
+    let given = std::env::var_os("E2E_EARLIER_IMAGE_ARCHIVE").map(PathBuf::from);
     let (repository, folder) = (kube.image().0, tempfile::tempdir()?);
-    let (version, archive) = if let Some(archive) = given("E2E_EARLIER_IMAGE_ARCHIVE") {
+    let (version, archive) = if let Some(archive) = given {
         (version_of_image(&archive, repository)?, archive)
-    } else if let Some(binary) = given("E2E_LAST_RELEASE_BIN") {
+    } else {
+        let binary = last_release::binary()?;
         let version = version_of_binary(&binary)?;
         let files = Files::of_binary(&binary, folder.path(), &[])?;
         let archive = files.archive(&format!("{repository}:{version}"), "")?;
         (version, archive)
-    } else {
-        kube.tag_image(STAND_IN)?;
-        return Ok(STAND_IN.to_owned());
     };
     anyhow::ensure!(
         version != VERSION,

@@ -142,7 +142,7 @@ pub(crate) fn prepare() -> anyhow::Result<Vec<Case>> {
     }])
 }
 
-/// Writes what operators and the API server said while a promise was tried.
+/// Writes what the operators, the API server and the servers logged while a promise was tried.
 fn keep_logs(cluster: &KubeCluster, promise: &str, seconds: u64) -> anyhow::Result<PathBuf> {
     let folder = tools::workspace().join("target/xtask/kubernetes");
     std::fs::create_dir_all(&folder)?;
@@ -167,6 +167,7 @@ fn keep_logs(cluster: &KubeCluster, promise: &str, seconds: u64) -> anyhow::Resu
         text.push_str(&said.out);
         text.push_str(&said.err);
     }
+    text.push_str(&cluster.crashes.logs_of_thread()?);
     let path = folder.join(format!("{promise}.log"));
     std::fs::write(&path, text)?;
     Ok(path)
@@ -197,7 +198,8 @@ fn try_one<'a>(cluster: &'a KubeCluster, promise: &Promise, shared: &mut Shared<
                 |error| format!("no logs: {error:#}"),
                 |at| at.display().to_string(),
             );
-            let detail = format!("{seconds:.1} s {error:#}\nwhat the operators said: {at}");
+            let detail =
+                format!("{seconds:.1} s {error:#}\nthe logs of operators and servers: {at}");
             (Outcome::Failed, detail)
         }
     };

@@ -33,7 +33,7 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
         ensure!(!object.to_string().contains(SECRET_KEY), "a key is shown");
         Ok(String::new())
     })?;
-    ensure!(said.failed == 0, "{said}");
+    said.ensure_no_failure()?;
     cluster.admin(&["group", "create", READERS, "--cluster", NAME])?;
     cluster.read_by(READERS, &topic)?;
     cluster.admin(&["send", &topic, "unread", "--count", "7"])?;

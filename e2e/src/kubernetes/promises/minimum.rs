@@ -79,6 +79,6 @@ pub(super) fn lowered_with_the_replicas(kube: &KubeCluster) -> Found {
         cluster.until_ready(CHANGE)?;
         Ok(String::new())
     })?;
-    anyhow::ensure!(said.failed == 0, "{said}");
+    said.ensure_no_failure()?;
     Ok(format!("({said})"))
 }

@@ -136,8 +136,8 @@ pub(super) const FIRST: &[Promise] = &[
     ),
 ];
 
-/// One at a time: they touch nodes or the operator, count what all do, or hold only where names are found in
-/// time. The most telling come first, for a run whose time ends.
+/// One at a time: they touch nodes or the operator, count what all do, or hold only where names are found and
+/// sends are answered in time. The most telling come first, for a run whose time ends.
 pub(super) const EARLY: &[Promise] = &[
     promise(
         "readme",
@@ -148,6 +148,26 @@ pub(super) const EARLY: &[Promise] = &[
         "operator-upgrade",
         "an upgrade of the operator restarts no pod of a cluster of the earlier version",
         upgrade::check,
+    ),
+    promise(
+        "roll-from-last-release",
+        "the official Java client goes on while every pod is rolled from the last release to this version",
+        under_load::from_last_release,
+    ),
+    promise(
+        "roll-under-load",
+        "the official Java client goes on while every pod is rolled to another version",
+        under_load::new_version,
+    ),
+    promise(
+        "security-turned-on",
+        "mutual TLS and access control are turned on under load, and no send fails",
+        security::running::turned_on,
+    ),
+    promise(
+        "minimum-with-replicas",
+        "a group gives up its replicas and its minInSync in one edit, and no send fails",
+        minimum::lowered_with_the_replicas,
     ),
     on(
         &stage::CALM,

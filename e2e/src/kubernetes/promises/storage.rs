@@ -161,7 +161,7 @@ pub(super) fn replace(kube: &KubeCluster) -> Found {
         kube.apply(&operation.to_string())?;
         follow(&group, (&old, 1), |_| Ok(()))
     })?;
-    ensure!(said.failed == 0, "{said}");
+    said.ensure_no_failure()?;
     super::operations::ended(cluster, "replace")?;
     let claim = json!(format!("data-{pod}")).to_string();
     ensure!(
@@ -345,7 +345,7 @@ fn unnoticed(group: &Group<'_>, edit: &Value) -> Found {
             Ok(())
         })
     })?;
-    ensure!(said.failed == 0, "{said}");
+    said.ensure_no_failure()?;
     let new = &warnings(cluster)? - &earlier;
     ensure!(new.is_empty(), "a healthy move warned: {new:?}");
     Ok(format!("({said})"))

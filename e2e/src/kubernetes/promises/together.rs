@@ -5,16 +5,12 @@ use super::{
     emptied, faults, fence, first_cluster, full_disk, gateway, image, install, labels, lifecycle,
     loss, many_edits, masters, minimum, moves, objects, on, operations, order, outside, overlap,
     promise, quorum, reads, recovery, refusals, refused_version, replicas, report, routes, scale,
-    security, stage, two, undelivered, under_load,
+    security, stage, two, undelivered,
 };
 
-/// Side by side; the short ones last, so that all lanes end together.
+/// Side by side; the short ones last, so that all lanes end together. None of them may require that no send fails
+/// while pods restart: each thread of another test's client gets as much CPU as all nodes together.
 pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
-    promise(
-        "security-turned-on",
-        "mutual TLS and access control are turned on under load, and no send fails",
-        security::running::turned_on,
-    ),
     on(
         &stage::SECURED,
         "security-ca-rotation",
@@ -41,11 +37,6 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
         "security-own-certificates",
         "the user's certificates serve and admit clients, and the PodMonitor's settings reach HTTPS metrics",
         security::certificates::check,
-    ),
-    promise(
-        "roll-under-load",
-        "the official Java client goes on while every pod is rolled from the earlier version to this one",
-        under_load::new_version,
     ),
     promise(
         "scale-in-order",
@@ -357,11 +348,6 @@ pub(in crate::kubernetes) const TOGETHER: &[Promise] = &[
         "minimum-in-outage",
         "with two of three members down, a lower minInSync brings sends back without a restart",
         minimum::lowered_in_an_outage,
-    ),
-    promise(
-        "minimum-with-replicas",
-        "a group gives up its replicas and its minInSync in one edit, and no send fails",
-        minimum::lowered_with_the_replicas,
     ),
     promise(
         "roll-without-spare",

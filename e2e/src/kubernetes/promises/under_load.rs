@@ -20,14 +20,22 @@ use std::time::Instant;
 /// Compiled once: two runs of Maven in one folder would undo each other.
 static TOOLS: LazyLock<anyhow::Result<JavaTools>> = LazyLock::new(JavaTools::prepare);
 
-/// A change of `spec.version` gives every pod of every role another image, and no send fails.
 pub(super) fn new_version(kube: &KubeCluster) -> Found {
     tools(kube)?;
-    let earlier = earlier::load(kube)?;
+    roll_from(kube, &earlier::stand_in(kube)?, 30921)
+}
+
+pub(super) fn from_last_release(kube: &KubeCluster) -> Found {
+    tools(kube)?;
+    roll_from(kube, &earlier::load(kube)?, 31921)
+}
+
+/// A change of `spec.version` gives every pod of every role another image, and no send fails.
+fn roll_from(kube: &KubeCluster, earlier: &str, port: u16) -> Found {
     // A stopping broker forwards until clients have refreshed their routes, which needs the default grace period.
     let spec = SPEC.replace(", terminationGracePeriod: 10s", "");
-    let spec = with_version(&spec, &earlier);
-    let group = Group::up_as(kube, "update", (&opened(&spec, 30921), "2/2"))?;
+    let spec = with_version(&spec, earlier);
+    let group = Group::up_as(kube, "update", (&opened(&spec, port), "2/2"))?;
     let (found, said) = observe(&group, || {
         let cluster = &group.cluster;
         cluster.set_version(VERSION)?;
@@ -55,7 +63,7 @@ pub(super) fn new_version(kube: &KubeCluster) -> Found {
         }
         Ok(format!("{} pods from {earlier}", pods.len()))
     })?;
-    anyhow::ensure!(said.failed == 0, "{said}");
+    said.ensure_no_failure()?;
     Ok(format!("({found}; {said})"))
 }
 

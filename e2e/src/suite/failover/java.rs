@@ -64,6 +64,17 @@ pub(crate) struct Said {
     pub(crate) repeated: u64,
     longest_send_millis: u64,
     missing: Vec<String>,
+    /// The end of its log, which has the time and the cause of each send that failed or was slow.
+    #[serde(skip)]
+    log: String,
+}
+
+impl Said {
+    /// Fails, with the client's log, unless every send was acknowledged.
+    pub(crate) fn ensure_no_failure(&self) -> anyhow::Result<()> {
+        anyhow::ensure!(self.failed == 0, "{self}; its log ends with: {}", self.log);
+        Ok(())
+    }
 }
 
 impl fmt::Display for Said {
@@ -107,12 +118,14 @@ impl Endurance {
         let said = self.process.wait_for_line(END, "last line", |line| {
             line.contains("acknowledged").then(|| line.to_owned())
         })?;
-        let said: Said =
+        let mut said: Said =
             serde_json::from_str(&said).with_context(|| format!("cannot read {said}"))?;
+        said.log = self.process.log_tail();
         anyhow::ensure!(
             said.missing.is_empty() && said.acknowledged > 0,
-            "{said:?}; its log ends with: {}",
-            self.process.log_tail()
+            "{said}; missing: {:?}; its log ends with: {}",
+            said.missing,
+            said.log
         );
         Ok(said)
     }

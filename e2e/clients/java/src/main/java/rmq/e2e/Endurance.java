@@ -84,14 +84,16 @@ final class Endurance {
             Message message = new Message(topic, "", key, key.getBytes(StandardCharsets.UTF_8));
             long began = System.nanoTime();
             try {
-                if (producer.send(message).getSendStatus() == SendStatus.SEND_OK) {
+                SendStatus status = producer.send(message).getSendStatus();
+                if (status == SendStatus.SEND_OK) {
                     acknowledged.add(key);
                 } else {
                     failed.incrementAndGet();
+                    System.err.printf("%s %s: %s%n", Instant.now(), key, status);
                 }
             } catch (Exception e) {
                 failed.incrementAndGet();
-                System.err.println(key + ": " + e);
+                System.err.printf("%s %s: %s, caused by %s%n", Instant.now(), key, e.getClass().getSimpleName(), e.getCause());
             }
             long took = System.nanoTime() - began;
             if (took > SLOW_NANOS) {

@@ -27,7 +27,7 @@ pub(super) fn history(
         };
         let to = pod_of(seen, master);
         if let Some(from) = from.replace(to.clone()).filter(|from| *from != to) {
-            // Controllers of an earlier version do not say.
+            // An election that the controllers begin by themselves during a switchover is not marked as planned.
             let switched = election.planned || previous.target_master.as_ref() == Some(&to);
             let lost_at = lost_before(sync, at).unwrap_or(election);
             let cause = lost_at.cause.or(election.cause);

@@ -245,7 +245,6 @@ pub struct ReadFromReplicaSpec {
     pub max_lag: ByteQuantity,
     /// Whether a pull consumer that names its zone (`ROCKETMQ_ZONE` in the Java client) reads from a
     /// member in that zone, even if it is not lagging. It has no effect with `mode: Never`.
-    // No default in the schema: CRDs are upgraded first, and an older operator refuses unknown fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefer_same_zone: Option<bool>,
 }

@@ -46,7 +46,6 @@ pub struct ProxySpec {
     /// Whether the proxies write traces of gRPC clients' sends, deliveries and acknowledgements,
     /// for the timeline of a message. Defaults to false. A change restarts the proxies, and with
     /// `mode: Local` the brokers.
-    // No default in the schema: CRDs are upgraded first, and an older operator refuses unknown fields.
     pub trace_on: Option<bool>,
 
     /// Resource requests and limits of each proxy.

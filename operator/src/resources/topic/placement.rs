@@ -287,7 +287,7 @@ impl Placement<'_> {
         Ok(now.is_some_and(|now| harmless(self.topic, Some(&now)) == now))
     }
 
-    /// Brings the readers along. Brokers before 0.3.0 would let one without an offset begin at the end of a queue.
+    /// Gives the broker each reader's settings and its first offsets, before the new queues take a send.
     async fn seat(self, at: &str, readers: &Groups, queues: i32) -> Result<(), AskError> {
         let (admin, topic) = (self.admin, self.name);
         let names: Vec<_> = readers.keys().map(String::as_str).collect();

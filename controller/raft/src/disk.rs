@@ -16,7 +16,10 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
+use redb::{
+    Database, DatabaseError, ReadableDatabase, ReadableTable, StorageError, TableDefinition,
+    WriteTransaction,
+};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::watch;
 
@@ -104,6 +107,23 @@ fn open_error(path: &Path, source: impl Into<redb::Error>) -> DiskError {
     }
 }
 
+/// Runs `open`, and deletes a file that it has created and could not write, as on a full volume. Such a file has never
+/// held a vote, yet every later start would refuse it as damaged.
+fn without_half_made_file(
+    path: &Path,
+    open: impl FnOnce() -> Result<Database, DatabaseError>,
+) -> Result<Database, DiskError> {
+    let is_new = matches!(path.try_exists(), Ok(false));
+    open().map_err(|error| {
+        // Another error may mean that another process has created the file meanwhile.
+        if is_new && matches!(error, DatabaseError::Storage(StorageError::Io(_))) {
+            // If this fails too, the next start reports the file with its remedy.
+            let _ = std::fs::remove_file(path);
+        }
+        open_error(path, error)
+    })
+}
+
 /// The open file.
 #[derive(Debug)]
 pub(crate) struct Disk {
@@ -118,12 +138,13 @@ pub(crate) struct Disk {
 impl Disk {
     /// Opens or makes the file.
     pub(crate) fn open(path: &Path, hook: WriteHook) -> Result<Self, DiskError> {
-        let db = Database::builder()
-            .set_cache_size(CACHE_BYTES)
-            // Otherwise redb verifies its checksums only after a crash.
-            .set_check_integrity_on_open(true)
-            .create(path)
-            .map_err(|error| open_error(path, error))?;
+        let db = without_half_made_file(path, || {
+            Database::builder()
+                .set_cache_size(CACHE_BYTES)
+                // Otherwise redb verifies its checksums only after a crash.
+                .set_check_integrity_on_open(true)
+                .create(path)
+        })?;
         let disk = Self {
             db,
             hook,
@@ -315,4 +336,32 @@ fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, DiskError>
         what: what.to_owned(),
         source,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn meet_full_volume(path: &Path) -> DiskError {
+        let open = || {
+            let file = std::fs::File::options()
+                .create(true)
+                .append(true)
+                .open(path)?;
+            file.set_len(file.metadata()?.len().max(4096))?;
+            Err(std::io::Error::from(std::io::ErrorKind::StorageFull).into())
+        };
+        without_half_made_file(path, open).unwrap_err()
+    }
+
+    #[test]
+    fn a_full_volume_leaves_no_file_at_the_first_start_and_deletes_none_at_a_later_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("raft.redb");
+        let open = || Disk::open(&path, WriteHook::default()).unwrap();
+        assert!(matches!(meet_full_volume(&path), DiskError::Open { .. }));
+        open().put(SNAPSHOT, &1).unwrap();
+        meet_full_volume(&path);
+        assert!(open().bytes(SNAPSHOT).unwrap().is_some());
+    }
 }

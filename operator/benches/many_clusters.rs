@@ -1,8 +1,8 @@
 //! The operator as a process beside an API server in memory: how soon an edit of one of many clusters
 //! is applied, and how much memory that needs.
 //!
-//!     cargo build --release
-//!     ROCKETMQ_BIN=$PWD/target/release/rocketmq cargo bench -p rmq-operator --example many_clusters -- 100 1000
+//!     cargo build --profile image --package rocketmq
+//!     ROCKETMQ_BIN=$PWD/target/image/rocketmq cargo bench -p rmq-operator --example many_clusters -- 100 1000
 //!
 //! Each number is a count of clusters, and the last is compared with the first. A cluster has four groups whose
 //! pods never start, so it is reconciled every 5 s and not every 30 s.

@@ -13,11 +13,21 @@ use std::time::SystemTime;
 /// For a JVM that ends before the second compiler has earned what it costs.
 pub(crate) const QUICK: &str = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1";
 
-/// The class path of a project with its tests, which are compiled.
+/// The class path of a project with its tests, which are compiled. The `options` choose only its jars.
 pub fn classpath(project: &Path, options: &[&str]) -> anyhow::Result<String> {
     let _turn = await_turn().context("no lock for Maven")?;
+    if !options.is_empty() && project.join("src").exists() {
+        jars(project, &[])?;
+    }
+    let jars = jars(project, options)?;
     let target = project.join("target");
-    let list = target.join(format!("jars{}.txt", options.concat()));
+    let (target, jars) = (target.display(), jars.trim());
+    Ok(format!("{target}/classes:{target}/test-classes:{jars}"))
+}
+
+/// The jars of a project with these options. Runs Maven unless their list is up to date.
+fn jars(project: &Path, options: &[&str]) -> anyhow::Result<String> {
+    let list = project.join(format!("target/jars{}.txt", options.concat()));
     let mut sources = changed(&project.join("pom.xml"))?;
     // A project without sources only names jars.
     if project.join("src").exists() {
@@ -26,12 +36,10 @@ pub fn classpath(project: &Path, options: &[&str]) -> anyhow::Result<String> {
     let is_fresh = changed(&list).is_ok_and(|built| built == sources);
     let is_whole = |jars: String| jars.trim().split(':').all(|jar| Path::new(jar).exists());
     if !is_fresh || !std::fs::read_to_string(&list).is_ok_and(is_whole) {
-        compile(project, options, &list)?;
+        run_maven(project, options, &list)?;
         File::open(&list)?.set_modified(sources)?;
     }
-    let jars = std::fs::read_to_string(&list).context("no class path from Maven")?;
-    let (target, jars) = (target.display(), jars.trim());
-    Ok(format!("{target}/classes:{target}/test-classes:{jars}"))
+    std::fs::read_to_string(&list).context("no class path from Maven")
 }
 
 /// One lock for all projects: they share Maven's local repository.
@@ -43,11 +51,14 @@ fn await_turn() -> std::io::Result<File> {
     Ok(lock)
 }
 
-fn compile(project: &Path, options: &[&str], list: &Path) -> anyhow::Result<()> {
+fn run_maven(project: &Path, options: &[&str], list: &Path) -> anyhow::Result<()> {
     let machine = std::env::var_os("MAVEN_OPTS").unwrap_or_else(|| QUICK.into());
+    // With other jars, Maven would delete the classes that another suite is using, and compile them again.
+    let compile = options.is_empty().then_some("test-compile");
     let output = Command::new("mvn")
         .args(["-q", "-B", "-ntp"])
-        .args(["test-compile", "dependency:build-classpath"])
+        .args(compile)
+        .arg("dependency:build-classpath")
         .arg(format!("-Dmdep.outputFile={}", list.display()))
         .args(options)
         .env("MAVEN_OPTS", machine)

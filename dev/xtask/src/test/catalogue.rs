@@ -4,7 +4,7 @@
 //! that wait most come first, and leave time for the background.
 
 use super::needs::Need::{
-    Arm64, Browser, Cluster, Go, Java, Network, NewGo, Openssl, Registry, Scripts,
+    Arm64, Browser, Cluster, Docker, Go, Java, Network, NewGo, Openssl, Registry, Scripts,
 };
 use super::row::Depth::{Ci, Full, Usual, Weekly};
 use super::row::Kind::{Cargo, CargoTest, Runner, Rust};
@@ -108,7 +108,7 @@ pub(super) const CATALOGUE: &[Row] = &[
     // It installs clients into the folders of their own suites.
     Row::suite("security-others", Full, "security").turn(Exclusive).needs(&[Java, Go, Scripts]),
     // Docker changes the network, and the Compose example takes the standard ports.
-    Row::suite("laptop", Full, "manual").turn(Exclusive).needs(&[Java, Go]),
+    Row::suite("laptop", Full, "manual").turn(Exclusive).needs(&[Java, Go, Docker]),
     // On a busy host its healthy members are slow too.
     Row::suite("stalls", Full, "faults").turn(Exclusive).needs(&[Java]).sample(&[
         "production: a master whose volume hangs is replaced",

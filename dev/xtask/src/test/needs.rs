@@ -26,6 +26,8 @@ pub(super) enum Need {
     Network,
     /// A cross compiler and an emulator, but not Rust's target.
     Arm64,
+    /// Docker and its daemon. Without root, the suite uses a running daemon, or skips its tests and says so.
+    Docker,
     /// What starts a Kubernetes.
     Cluster,
     /// The same, and what copies images.
@@ -158,6 +160,7 @@ impl Need {
             Self::Browser if given("E2E_CHROMIUM") => provide(&[&NODE, &NPM])?,
             Self::Browser => provide(&[&NODE, &NPM, &CHROMIUM])?,
             Self::Network => offer(&[&IP, &NFT]),
+            Self::Docker => offer(&[&DOCKER, &DOCKERD]),
             Self::Arm64 => provide(&[&ARM64_COMPILER, &QEMU])?,
             Self::Cluster if given("E2E_KUBECONFIG") || given("E2E_KIND") => provide(&[&GO])?,
             Self::Cluster if is_broad => offer(&[CLUSTER, &[&JDK, &MAVEN, &FAKETIME]].concat()),

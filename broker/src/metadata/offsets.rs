@@ -197,8 +197,13 @@ impl OffsetTable {
         if is_light(topic, queue) {
             let is_reset = |position: Option<Position>| position.is_some_and(|it| it.is_reset);
             let commit = |before| (!is_reset(before)).then_some(Position::committed(offset));
-            let was_reset = is_reset(self.light.update((topic, group), commit));
-            return if was_reset {
+            let before = self.light.update((topic, group), commit);
+            if before.is_none() {
+                // Only its offset shows that a group reads the queue, so without one no loss would be recorded. There
+                // may be millions of such starts, and no response waits for their write.
+                self.lock().has_new_start = true;
+            }
+            return if is_reset(before) {
                 Pending::Reset
             } else {
                 Pending::None

@@ -13,6 +13,17 @@ fn table() -> (tempfile::TempDir, OffsetTable) {
 }
 
 #[test]
+fn only_the_first_offset_in_a_light_queue_is_saved_ahead_of_the_periodic_write() {
+    let (folder, table) = table();
+    table.commit("%LMQ%a", "g", 0, 0);
+    table.save_starts(Timestamp::default());
+    let after_crash = OffsetTable::open(folder.path(), Box::new(())).unwrap();
+    assert!(after_crash.light().contains("%LMQ%a", "g"));
+    table.commit("%LMQ%a", "g", 0, 0);
+    assert!(!table.has_new_start());
+}
+
+#[test]
 fn a_pending_reset_wins_over_commits_until_it_is_taken() {
     let (_folder, table) = table();
     table.commit("t", "g", 0, 100);

@@ -71,6 +71,9 @@ const OF_DELIVERY: &[&str] = &[
     "Start Send(Timer,Orders) Send(Retried,Orders) Upgrade Jobs Fill",
     "Start Workers(Simple) Jobs Restart Workers(Fifo)",
     "Start Workers(Pop) Jobs Workers(Namespaced) Jobs Workers(Pull) Jobs Workers(Prefixed)",
+    "Start Send(Lite,Sessions) Read Kill Send(Lite,Sessions) Fill",
+    "ArchiveOn LengthenRetention(Audit) Start Send(Batch,Audit) ArchiveOff Send(Batch,Audit) Expire ArchiveOn \
+     Send(Batch,Audit) DeleteConsumer(Poppers) Fill CreateConsumer(Poppers)",
 ];
 /// Lives that join the long run, in which the upgrade meets compacted history with pending messages of every kind, and
 /// messages on both sides of a barrier.

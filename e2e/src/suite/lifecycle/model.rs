@@ -211,6 +211,8 @@ pub(super) struct Model {
     pub(super) workers: Option<Workers>,
     /// The causes of loss that have occurred.
     pub(super) causes: BTreeSet<Cause>,
+    /// Whether an archive was ever turned off.
+    has_left_archive: bool,
 }
 
 impl Model {
@@ -221,6 +223,7 @@ impl Model {
             barriers: Vec::new(),
             workers: None,
             causes: BTreeSet::new(),
+            has_left_archive: false,
         }
     }
 
@@ -290,12 +293,18 @@ impl Model {
 
     fn expose_all(&mut self, cause: Cause) {
         self.causes.insert(cause);
-        let is_read = |it: &&Message| it.fate != Fate::Deleted && !it.finished_by.is_empty();
+        if self.has_left_archive && self.shape.archive.is_none() {
+            // If that archive is turned on again, it lacks these messages between others that it has.
+            self.causes.insert(Cause::Damaged);
+        }
+        let is_read = |it: &&Message| {
+            it.fate != Fate::Deleted && it.progress.values().any(|it| *it == Progress::Consumed)
+        };
         let read = self.messages.iter().filter(is_read);
         let read: BTreeSet<_> = read.map(|it| it.queue).collect();
         for message in self.messages.iter_mut().filter(|it| !it.is_away) {
             message.is_exposed = true;
-            // Brokers know that a group subscribes to a lite topic only once it has read from it.
+            // Brokers know that a group subscribes to a lite topic only by its offset there, which a crash can lose.
             let is_unknown = message.queue.source == Source::Lite && !read.contains(&message.queue);
             if is_unknown {
                 message.subscribers.clear();
@@ -360,6 +369,7 @@ impl Model {
     /// `is_confirmed`: the administrator has accepted the loss of what this very change takes away.
     pub(super) fn change(&mut self, change: Change, to: Shape, is_confirmed: bool) {
         let from = std::mem::replace(&mut self.shape, to);
+        self.has_left_archive |= from.archive.is_some() && to.archive.is_none();
         for topic in Topic::ALL {
             if from.changes_list(to, topic) {
                 self.barriers.push((topic, self.messages.len()));

@@ -55,6 +55,23 @@ fn sight_of(numbers: &[u64]) -> Sight {
 }
 
 #[test]
+fn an_archive_may_lack_messages_only_if_the_log_was_deleted_while_it_was_turned_off() {
+    for (steps, may_lack) in [
+        ("ArchiveOn Start ArchiveOff Expire ArchiveOn", true),
+        ("ArchiveOn Start ArchiveOff ArchiveOn Expire", false),
+        ("ArchiveOn Start Expire ArchiveOff ArchiveOn", false),
+        ("Start Fill ArchiveOn", false),
+    ] {
+        let causes = model_after(steps, true).causes;
+        assert_eq!(
+            causes.contains(&delivery::Cause::Damaged),
+            may_lack,
+            "{steps}"
+        );
+    }
+}
+
+#[test]
 fn a_message_may_go_only_when_it_has_expired_was_consumed_or_is_given_up() {
     for (steps, may_go, may_go_if_confirmed) in [
         ("Start Expire", true, true),

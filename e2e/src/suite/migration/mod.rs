@@ -1,6 +1,6 @@
 //! The suite `migrate`: our brokers take over from Apache's own, which run without controllers.
 //!
-//! **Invariant:** every test has a Java cluster of its own, and one runs at a time.
+//! **Invariant:** every test has a Java cluster of its own, so most run side by side.
 
 mod due;
 mod faults;
@@ -189,26 +189,29 @@ const OTHERS: &[Test] = &[
         },
         routes::drain,
     ),
-    (
-        "a follower and a Java slave copy a long log",
-        Plan {
-            file_bytes: rate::FILE_BYTES,
-            ..Plan::LONE
-        },
-        rate::compare,
-    ),
 ];
+
+/// They print a rate, which a neighbour would distort.
+const ALONE: &[Test] = &[(
+    "a follower and a Java slave copy a long log",
+    Plan {
+        file_bytes: rate::FILE_BYTES,
+        ..Plan::LONE
+    },
+    rate::compare,
+)];
 
 pub(super) fn tests() -> Vec<String> {
     table::names(CORE)
 }
 
 pub(super) fn other_tests() -> Vec<String> {
-    table::names(OTHERS)
+    table::names(&[OTHERS, ALONE].concat())
 }
 
 pub(super) fn run(chosen: &Chosen) -> Vec<Case> {
-    chosen.in_turn(&[CORE, OTHERS].concat(), |(_, plan, play)| {
-        Stage::run(*plan, play)
-    })
+    let play = |(_, plan, play): &Test| Stage::run(*plan, play);
+    let mut cases = chosen.side_by_side(&[CORE, OTHERS].concat(), play);
+    cases.extend(chosen.in_turn(ALONE, play));
+    cases
 }

@@ -18,8 +18,13 @@ use std::time::Duration;
 
 const NAME: &str = "unnoticed";
 /// The termination grace period is the default, because a stopping broker forwards within it.
-const SPEC: &str = "{nameServer: {replicas: 3}, controller: {replicas: 3}, proxy: {replicas: 1}, \
-                    brokers: {groups: 1, replicasPerGroup: 2, storage: {size: 1Gi}}, \
+///
+/// A drain keeps the API server, the kubelet and the operator busy at the moment of the handover. With the default
+/// requests, which suit an optimised build, the servers that share a node with them get too little of two cores.
+const SPEC: &str = "{nameServer: {replicas: 3}, proxy: {replicas: 1}, \
+                    controller: {replicas: 3, resources: {requests: {cpu: 150m, memory: 64Mi}}}, \
+                    brokers: {groups: 1, replicasPerGroup: 2, storage: {size: 1Gi}, \
+                              resources: {requests: {cpu: 300m, memory: 256Mi}}}, \
                     updateStrategy: {canary: {soak: 1s}}}";
 const ALL: &str = "3/3";
 

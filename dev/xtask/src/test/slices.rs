@@ -14,23 +14,23 @@ struct Group {
     name: &'static str,
     /// Separated by spaces.
     suites: &'static str,
-    /// The number of slices among which its tests are divided.
-    parts: usize,
+    /// The ratio in which its tests are divided among its slices, by number.
+    shares: &'static [usize],
 }
 
 const fn whole(name: &'static str, suites: &'static str) -> Group {
     Group {
         name,
         suites,
-        parts: 1,
+        shares: &[1],
     }
 }
 
-const fn divided(suite: &'static str, parts: usize) -> Group {
+const fn divided(suite: &'static str, shares: &'static [usize]) -> Group {
     Group {
         name: suite,
         suites: suite,
-        parts,
+        shares,
     }
 }
 
@@ -38,7 +38,7 @@ const fn divided(suite: &'static str, parts: usize) -> Group {
 #[rustfmt::skip]
 const GROUPS: &[Group] = &[
     whole("basics", "clippy clippy-kind tidy doc failover java java-grpc lifecycle formats charts benchmark-harness portable"),
-    divided("rust-thorough", 2),
+    divided("rust-thorough", &[1, 1]),
     whole("upgrade", "upgrade"),
     whole("durability", "durability kill outages"),
     whole("failover", "failover-network failover-java unnoticed"),
@@ -48,11 +48,12 @@ const GROUPS: &[Group] = &[
     whole("delivery", "lite lite-others lite-limits order"),
     whole("operations", "stuck quotas console"),
     whole("manual", "first-run manual laptop"),
-    divided("lifecycle-others", 2),
+    divided("lifecycle-others", &[1, 1]),
     whole("migrate", "migrate migrate-others"),
-    divided("stalls", 2),
+    divided("stalls", &[1, 1]),
     whole("simulation", "simulation"),
-    divided("kubernetes", 6),
+    // Its last tests take minutes each, and run one at a time.
+    divided("kubernetes", &[4, 4, 4, 4, 4, 1, 3]),
     whole("platforms", "kubernetes-ipv6 kubernetes-fixture release"),
     whole("image", "image"),
 ];
@@ -80,7 +81,8 @@ pub(super) struct Slice {
     pub(super) suites: &'static str,
     /// Counted from 0.
     part: usize,
-    parts: usize,
+    /// Those of all slices of its group.
+    shares: &'static [usize],
 }
 
 impl Slice {
@@ -90,27 +92,29 @@ impl Slice {
 
     /// Whether it has only a share of its suite's tests.
     pub(super) fn is_part(&self) -> bool {
-        self.parts > 1
+        self.shares.len() > 1
     }
 
     /// Its share of all tests of its suite. Neighbours stay together, since they may share a cluster.
     pub(super) fn share<T>(&self, tests: Vec<T>) -> Vec<T> {
-        let start = tests.len() * self.part / self.parts;
-        let end = tests.len() * (self.part + 1) / self.parts;
+        let total: usize = self.shares.iter().sum();
+        let before: usize = self.shares[..self.part].iter().sum();
+        let start = tests.len() * before / total;
+        let end = tests.len() * (before + self.shares[self.part]) / total;
         tests.into_iter().take(end).skip(start).collect()
     }
 }
 
 impl Group {
     fn slices(&self) -> impl Iterator<Item = Slice> {
-        (0..self.parts).map(|part| Slice {
-            name: match self.parts {
+        (0..self.shares.len()).map(|part| Slice {
+            name: match self.shares.len() {
                 1 => self.name.to_owned(),
                 _ => format!("{}-{}", self.name, part + 1),
             },
             suites: self.suites,
             part,
-            parts: self.parts,
+            shares: self.shares,
         })
     }
 }
@@ -159,6 +163,14 @@ mod tests {
             let shares = parts.iter().flat_map(|part| part.share(tests.clone()));
             assert_eq!(shares.collect::<Vec<_>>(), tests);
         }
+    }
+
+    #[test]
+    fn each_part_has_as_many_tests_as_its_share_says() {
+        let tests: Vec<_> = (0..12).collect();
+        let group = divided("suite", &[4, 1, 1]);
+        let counts = group.slices().map(|part| part.share(tests.clone()).len());
+        assert_eq!(counts.collect::<Vec<_>>(), [8, 2, 2]);
     }
 
     #[test]

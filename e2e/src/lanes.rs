@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// As many as two cores carry.
-const LANES: usize = 3;
+pub(crate) const LANES: usize = 3;
 
 fn lanes(usual: usize) -> usize {
     // Unit tests have items that wait for each other.

@@ -97,8 +97,18 @@ impl Chosen {
         tests: &[T],
         play: impl Fn(&T) -> anyhow::Result<String> + Sync,
     ) -> Vec<Case> {
+        self.side_by_side_in(lanes::LANES, tests, play)
+    }
+
+    /// The same with another number of lanes.
+    pub(super) fn side_by_side_in<T: Named + Sync>(
+        &self,
+        lanes: usize,
+        tests: &[T],
+        play: impl Fn(&T) -> anyhow::Result<String> + Sync,
+    ) -> Vec<Case> {
         let of_suite = variant::drawn();
-        lanes::side_by_side(&self.among(tests), |test| {
+        lanes::side_by_side_in(lanes, &self.among(tests), |test| {
             with_own_draw(of_suite, *test, || play(test))
         })
     }

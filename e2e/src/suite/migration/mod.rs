@@ -23,6 +23,9 @@ pub(crate) use live::{PAUSE_MAX, UNCOMMITTED};
 pub(crate) use old::{Network, Server};
 pub(crate) use remote::Remote;
 
+/// A master and a slave of version 5 keep most of a core busy.
+const LANES: usize = 2;
+
 type Test = (&'static str, Plan, fn(&mut Stage) -> anyhow::Result<String>);
 
 const CORE: &[Test] = &[(
@@ -211,7 +214,7 @@ pub(super) fn other_tests() -> Vec<String> {
 
 pub(super) fn run(chosen: &Chosen) -> Vec<Case> {
     let play = |(_, plan, play): &Test| Stage::run(*plan, play);
-    let mut cases = chosen.side_by_side(&[CORE, OTHERS].concat(), play);
+    let mut cases = chosen.side_by_side_in(LANES, &[CORE, OTHERS].concat(), play);
     cases.extend(chosen.in_turn(ALONE, play));
     cases
 }

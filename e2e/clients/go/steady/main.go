@@ -28,6 +28,8 @@ import (
 const (
 	keys = 8
 	pace = 50 * time.Millisecond
+	// Replaces pace while the file "gentle" exists beside UNTIL.
+	gentlePace = 150 * time.Millisecond
 	// Long enough for two consumers that own one queue to be seen working at the same time.
 	work = 5 * time.Millisecond
 	// Ends a load whose runner has died.
@@ -90,6 +92,8 @@ func (l load) produce(topic string, ordered bool) {
 		key, pause := number%keys, pace
 		if keyed(topic) {
 			key, pause = number/2%[]int{16, 1000}[number%2], 20*time.Millisecond
+		} else if exists(filepath.Join(filepath.Dir(l.until), "gentle")) {
+			pause = gentlePace
 		}
 		message := primitive.NewMessage(topic, []byte(strconv.Itoa(number)))
 		if ordered {

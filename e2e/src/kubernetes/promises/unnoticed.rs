@@ -36,6 +36,8 @@ pub(super) fn check(kube: &KubeCluster) -> Found {
     let target = Target::choose(&group)?;
     Applications::create_topics(|arguments| cluster.admin(arguments).map(drop))?;
     let mut load = Applications::start(&endpoints(&group)?)?;
+    // At their usual pace, nine producers and the dev build use up two cores before Kubernetes has done anything.
+    load.send_gently()?;
 
     load.through("switchover", ROUTE_REFRESH, || {
         group.switch_over(&[]).map(|()| None)

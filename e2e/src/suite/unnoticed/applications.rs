@@ -312,6 +312,11 @@ impl Applications {
         self.folder.join("stop")
     }
 
+    /// From now on, the producers of topics that are not keyed wait 150 ms between two sends instead of 50.
+    pub(crate) fn send_gently(&self) -> anyhow::Result<()> {
+        Ok(std::fs::write(self.folder.join("gentle"), "")?)
+    }
+
     /// Does `work` while the Java producers of these topics wait.
     pub(crate) fn while_paused(
         &mut self,

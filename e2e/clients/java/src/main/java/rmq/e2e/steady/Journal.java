@@ -22,6 +22,8 @@ public final class Journal {
     private static final Duration KEYED_PACE = Duration.ofMillis(20);
     private static final int KEYS = 8;
     private static final Duration PACE = Duration.ofMillis(50);
+    /** Replaces {@link #PACE} while the file {@code gentle} exists. */
+    private static final Duration GENTLE_PACE = Duration.ofMillis(150);
     /** Long enough for two consumers that own one queue to be seen working at the same time. */
     private static final Duration WORK = Duration.ofMillis(5);
     /** Ends a load whose runner has died. */
@@ -59,7 +61,7 @@ public final class Journal {
                     error = (e + (e.getCause() == null ? "" : ": " + e.getCause())).replaceAll("\\s+", " ");
                 }
                 write("sent", topic, number, key, began, now(), error);
-                LockSupport.parkNanos((keyed ? KEYED_PACE : PACE).toNanos());
+                LockSupport.parkNanos((keyed ? KEYED_PACE : pace()).toNanos());
             }
             write("stopped", topic);
         }).start();
@@ -79,6 +81,10 @@ public final class Journal {
     public void awaitEnd() throws InterruptedException {
         Thread.currentThread().join(LIFETIME.toMillis());
         Runtime.getRuntime().halt(1);
+    }
+
+    private Duration pace() {
+        return Files.exists(until.resolveSibling("gentle")) ? GENTLE_PACE : PACE;
     }
 
     private void write(Object... fields) {

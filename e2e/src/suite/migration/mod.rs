@@ -23,7 +23,7 @@ pub(crate) use live::{PAUSE_MAX, UNCOMMITTED};
 pub(crate) use old::{Network, Server};
 pub(crate) use remote::Remote;
 
-/// A master and a slave of version 5 keep most of a core busy.
+/// A master of version 5 keeps almost half a core busy.
 const LANES: usize = 2;
 
 type Test = (&'static str, Plan, fn(&mut Stage) -> anyhow::Result<String>);
@@ -44,14 +44,6 @@ const OTHERS: &[Test] = &[
         "a 4.5 master and slave are taken over",
         Plan {
             release: Release::V4_5,
-            ..Plan::PAIR
-        },
-        live::migrate,
-    ),
-    (
-        "a 5.5 master and slave are taken over with timers and pop",
-        Plan {
-            release: Release::V5_5,
             ..Plan::PAIR
         },
         live::migrate,
@@ -194,27 +186,38 @@ const OTHERS: &[Test] = &[
     ),
 ];
 
-/// They print a rate, which a neighbour would distort.
-const ALONE: &[Test] = &[(
-    "a follower and a Java slave copy a long log",
-    Plan {
-        file_bytes: rate::FILE_BYTES,
-        ..Plan::LONE
-    },
-    rate::compare,
-)];
+const ALONE: &[Test] = &[
+    // The announced pause needs a master that responds at once, and this one walks its timer wheel for each response.
+    (
+        "a 5.5 master and slave are taken over with timers and pop",
+        Plan {
+            release: Release::V5_5,
+            ..Plan::PAIR
+        },
+        live::migrate,
+    ),
+    // A neighbour would distort the rate.
+    (
+        "a follower and a Java slave copy a long log",
+        Plan {
+            file_bytes: rate::FILE_BYTES,
+            ..Plan::LONE
+        },
+        rate::compare,
+    ),
+];
 
 pub(super) fn tests() -> Vec<String> {
     table::names(CORE)
 }
 
 pub(super) fn other_tests() -> Vec<String> {
-    table::names(&[OTHERS, ALONE].concat())
+    table::names(&[ALONE, OTHERS].concat())
 }
 
 pub(super) fn run(chosen: &Chosen) -> Vec<Case> {
     let play = |(_, plan, play): &Test| Stage::run(*plan, play);
-    let mut cases = chosen.side_by_side_in(LANES, &[CORE, OTHERS].concat(), play);
-    cases.extend(chosen.in_turn(ALONE, play));
+    let mut cases = chosen.in_turn(ALONE, play);
+    cases.extend(chosen.side_by_side_in(LANES, &[CORE, OTHERS].concat(), play));
     cases
 }

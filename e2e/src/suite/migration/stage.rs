@@ -202,6 +202,8 @@ impl Stage {
             self.plan.file_key(),
             ("brokerRole", "SLAVE".to_owned()),
             ("brokerId", "1".to_owned()),
+            // Nobody reads a slave's timer progress, and each flush compares the whole wheel.
+            ("timerFlushIntervalMs", "60000".to_owned()),
         ];
         let slave = self.name_server.broker(GROUPS[0], &keys)?;
         self.slave.insert(slave).start()

@@ -23,7 +23,7 @@ pub(crate) use live::{PAUSE_MAX, UNCOMMITTED};
 pub(crate) use old::{Network, Server};
 pub(crate) use remote::Remote;
 
-/// A master of version 5 keeps almost half a core busy.
+/// Java's brokers of version 5 are busy even at rest.
 const LANES: usize = 2;
 
 type Test = (&'static str, Plan, fn(&mut Stage) -> anyhow::Result<String>);
@@ -187,7 +187,7 @@ const OTHERS: &[Test] = &[
 ];
 
 const ALONE: &[Test] = &[
-    // The announced pause needs a master that responds at once, and this one walks its timer wheel for each response.
+    // The announced pause holds only if the master has a spare core, and these two brokers leave none for a neighbour.
     (
         "a 5.5 master and slave are taken over with timers and pop",
         Plan {

@@ -77,8 +77,13 @@ impl Release {
         ))
     }
 
-    /// `java … MAIN`, with its logs and other files in `home`.
-    pub(crate) fn server(self, home: &Path, main: &str) -> anyhow::Result<Command> {
+    /// `java … MAIN`, with its logs and other files in `home`. The JVM's `options` override the usual ones.
+    pub(crate) fn server(
+        self,
+        home: &Path,
+        main: &str,
+        options: &[&str],
+    ) -> anyhow::Result<Command> {
         let conf = home.join("conf");
         fs::create_dir_all(&conf)?;
         let server = if main.contains(".namesrv.") {
@@ -93,13 +98,9 @@ impl Release {
             fs::write(conf.join("logback_namesrv.xml"), LOGGING)?;
             Command::new(packages::from_conda("openjdk=8", "java")?)
         };
-        command.args(SHORT_LIVED);
-        if self.is_v5() && server == "broker" {
-            // It walks its whole timer wheel for each report of its figures, which takes most of a second without
-            // the second compiler. A cut-over asks for several reports while sends wait.
-            command.arg("-XX:TieredStopAtLevel=4");
-        }
         command
+            .args(SHORT_LIVED)
+            .args(options)
             .arg(format!("-Duser.home={}", home.display()))
             .arg(format!("-Drocketmq.home.dir={}", home.display()))
             .args(["-cp", &self.classpath(server)?, main]);

@@ -15,6 +15,9 @@ const START: Duration = Duration::from_mins(2);
 const NAME_SERVER: &str = "org.apache.rocketmq.namesrv.NamesrvStartup";
 const BROKER: &str = "org.apache.rocketmq.broker.BrokerStartup";
 const CONF: &str = "server.conf";
+/// A broker walks its whole timer wheel for each report of its figures, which takes most of a second without the
+/// second compiler. A cut-over asks for several reports while sends wait.
+const BOTH_COMPILERS: &[&str] = &["-XX:TieredStopAtLevel=4"];
 
 /// The network in which the Java servers run.
 #[derive(Clone, Debug)]
@@ -107,7 +110,9 @@ impl Server {
 
     /// Returns once it serves. A static broker has registered by then.
     pub(crate) fn start(&mut self) -> anyhow::Result<()> {
-        let mut command = self.release.server(&self.home, self.main)?;
+        let has_timer_wheel = self.release.is_v5() && self.main == BROKER;
+        let options = if has_timer_wheel { BOTH_COMPILERS } else { &[] };
+        let mut command = self.release.server(&self.home, self.main, options)?;
         command.arg("-c").arg(self.home.join(CONF));
         if let Some(pid) = self.network.of {
             command = in_network_of(pid, &command);

@@ -102,7 +102,7 @@ fn start_java(
     ];
     for (port, mut keys) in [(master, of_master), (replica, of_replica)] {
         let home = root.join(format!("java-{port}"));
-        let mut command = release.server(&home, BROKER)?;
+        let mut command = release.server(&home, BROKER, &[])?;
         keys.extend(java_keys(&home));
         keys.retain(|(_, value)| !value.is_empty());
         let conf = home.join("broker.conf");
